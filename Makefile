@@ -394,7 +394,7 @@ fmt: $(TOOLS)/gofumpt ## formats Go code with gofumpt
 SINCE ?=
 .PHONY: lint
 lint: vet npm-packages $(TOOLS)/golangci-lint $(TOOLS)/apidiff ## vet, apidiff, and linters on the changes since the commit SINCE
-	TOOLS=$(TOOLS) .ci/lint $(SINCE)
+	MAKEFLAGS= TOOLS=$(TOOLS) .ci/lint $(SINCE)
 
 .PHONY: lint-proto
 lint-proto: $(TOOLS)/buf ## buf lint, and buf breaking against the public contracts of the last release
