@@ -34,7 +34,7 @@ func (s *Service) Plan(ctx context.Context, spec api.PipelineSpec) (*api.Pipelin
 
 // Survey plans a new pipeline that has only a source so far.
 func (s *Service) Survey(ctx context.Context, in api.SurveyRequest) (*api.PipelinePlan, error) {
-	d := &definition{spec: api.PipelineSpec{Name: in.Name}}
+	d := &definition{spec: api.PipelineSpec{Name: in.Name, Sources: []api.PipelineSource{in.Source}}}
 	if err := cmp.Or(checkName("pipeline", in.Name), d.addSource("source", in.Source)); err != nil {
 		return nil, refuseSpec(err)
 	}
