@@ -12,6 +12,7 @@ import (
 
 // The console alone brings a nightly CSV export to PostgreSQL, through a mask.
 func TestConsoleFiles(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	browsePipeline(t, &fleet.Fleet{}, []string{"ADMIN=any:one", "EXPORTS=" + t.TempDir()}, "test/pipeline-files.js")
 }
