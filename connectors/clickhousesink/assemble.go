@@ -7,7 +7,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/tables"
 )
 
-// assemble creates the task's parts, each after those that it uses. It runs no statements.
+// assemble creates the task's parts, in dependency order. It runs no statements.
 func (t *task) assemble(
 	tc connectors.TaskContext, v configdef.Values, s server, version int, byTopic map[string]string,
 ) {

@@ -51,7 +51,7 @@ func (*task) PlanTargets(
 	return plans, err
 }
 
-// targetPlanner predicts what the sink would do with the source's tables. It changes nothing.
+// targetPlanner predicts the target table for each source table. It changes nothing.
 type targetPlanner struct {
 	tc       connectors.TaskContext
 	cfg      *taskConfig
