@@ -57,7 +57,7 @@ func TestEvilNeighbours(t *testing.T) {
 	var g errgroup.Group
 	stop := make(chan struct{})
 	g.Go(func() (err error) {
-		n, err = good.pace(50, stop)
+		n, err = good.feed(50, stop)
 		return err
 	})
 	t.Run("evil", func(t *testing.T) {
@@ -92,6 +92,27 @@ func TestEvilNeighbours(t *testing.T) {
 		t.Errorf("%d of %d records came out of the good pipeline", len(out), n)
 	}
 	good.end()
+}
+
+// feed writes a batch of records whenever the pipeline has finished the previous one, until stop is
+// closed. It returns their number. A fixed rate would overload the shared broker on a slow machine.
+func (l *line) feed(records int, stop <-chan struct{}) (int, error) {
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	written := 0
+	for {
+		if l.progress.Message().RecordsIn >= uint64(written) {
+			if err := l.write(numbers(written, records, 17)...); err != nil {
+				return written, err
+			}
+			written += records
+		}
+		select {
+		case <-stop:
+			return written, nil
+		case <-tick.C:
+		}
+	}
 }
 
 // public is the test binary where every user may run it.
