@@ -100,7 +100,7 @@ func (t *task) rebuild(ctx context.Context, x *index, name string, change func(s
 	if next == x.concrete[0] {
 		next = name + "__millrace2"
 	}
-	if err := except(t.request(ctx, http.MethodDelete, pathOf(next), nil, nil), notFound); err != nil {
+	if err := t.discardCopy(ctx, next, x.concrete[0]); err != nil {
 		return err
 	}
 	old, err := t.designOf(ctx, x.concrete[0])
@@ -122,6 +122,27 @@ func (t *task) rebuild(ctx context.Context, x *index, name string, change func(s
 			actions = append(actions, object{"add": add})
 		}
 	}
+	return t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
+}
+
+// discardCopy deletes the index that an interrupted rebuild has left, but only while the original
+// exists. The last request of that rebuild may still wait in the server's queue, and makes the copy
+// the only index.
+func (t *task) discardCopy(ctx context.Context, name, original string) error {
+	left, err := t.readIndex(ctx, name)
+	if err != nil || len(left.concrete) == 0 {
+		return err
+	}
+	aliased := left.concrete[0]
+	if aliased == name {
+		// The server applies both actions or none, and refuses an alias for a missing index.
+		actions := []object{{"remove_index": object{"index": name}}, {"add": object{"index": original, "alias": name}}}
+		if err := t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil); err != nil {
+			return connectors.Retriable(fmt.Errorf("delete the unfinished copy %s of index %s: %w", name, original, err))
+		}
+		aliased = original
+	}
+	actions := []object{{"remove": object{"index": aliased, "alias": name}}}
 	return t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
 }
 
