@@ -44,7 +44,7 @@ func (d *definition) columnUses() []tabular.Use {
 		own.tables = t.Tables
 		uses = append(uses, own.follow(t.allSteps(anySource))...)
 	}
-	return slices.DeleteFunc(uses, func(u tabular.Use) bool { return !u.All && len(u.Columns) == 0 })
+	return slices.DeleteFunc(uses, func(u tabular.Use) bool { return !u.All && len(u.Columns)+len(u.Edited) == 0 })
 }
 
 // useFinder follows the columns of sources through a chain of steps.
@@ -75,7 +75,7 @@ func (f *useFinder) follow(steps []Step) (uses []tabular.Use) {
 			f.opaque = true
 		}
 		if f.joined && len(uses) > count { // the columns may come from any table
-			uses = append(uses, tabular.Use{All: uses[count].All, Columns: uses[count].Columns})
+			uses = append(uses, tabular.Use{All: uses[count].All, Columns: uses[count].Columns, Edited: uses[count].Edited})
 		}
 		f.joined = f.joined || step.Keys[keyJoinTable] != ""
 	}
@@ -128,6 +128,9 @@ func (f *useFinder) expressionUse(tables, expression string) tabular.Use {
 	}
 	if m, err := mapping.Compile(expression, sampleCostMax); err == nil && !m.IsFilter() {
 		f.edited, f.opaque = slices.Concat(f.edited, names), f.opaque || all
+		use.Edited = slices.Concat(m.MaskedColumns(), use.Columns)
+		slices.Sort(use.Edited)
+		use.Edited = slices.Compact(use.Edited)
 		// A mask has its own check of renames.
 		use.Required = slices.DeleteFunc(use.Required, func(name string) bool {
 			return slices.Contains(m.MaskedColumns(), name)

@@ -9,7 +9,7 @@ import (
 func TestColumnUses(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ steps, target, want string }{
-		{steps: `{mapping: 'row.change("a", "***")'}`},
+		{steps: `{mapping: 'row.change("a", "***")'}`, want: "false [] [] map[]"},
 		{
 			steps: `{mapping: '5 == row.a && row["b"] in ["x"] && has(row.c) && row.c > "2024-01"'}`,
 			want:  "false [a b c] [a b] map[a:bigint b:longtext]",
@@ -36,6 +36,21 @@ func TestColumnUses(t *testing.T) {
 		}
 		if got := strings.Join(uses, "; "); got != c.want {
 			t.Errorf("%s %s: got %s, want %s", c.steps, c.target, got, c.want)
+		}
+	}
+}
+
+func TestEditedColumns(t *testing.T) {
+	t.Parallel()
+	for expression, want := range map[string]string{
+		`row.change("a", "***")`:                  "a",
+		`row.without(["b", "a"])`:                 "a b",
+		`has(row.a) ? row.change("a", "x") : row`: "a",
+		`row.a > 1`:                               "",
+	} {
+		var finder useFinder
+		if got := strings.Join(finder.expressionUse("", expression).Edited, " "); got != want {
+			t.Errorf("%s: got %q, want %q", expression, got, want)
 		}
 	}
 }

@@ -37,6 +37,8 @@ type delivery struct {
 	count       int
 	// onTrial is true during a reload that can correct types.
 	onTrial bool
+	// tableUses sums up how steps use the table.
+	tableUses Use
 }
 
 // tally sums up the forms of a column's values.
@@ -81,6 +83,8 @@ type columnValues struct {
 	undecided bool
 	// rounded is true if a value such as 4.00012E+15 stays text.
 	rounded bool
+	// masked is true if messages must not show the values.
+	masked bool
 }
 
 type cell struct {
@@ -115,7 +119,7 @@ func (d *delivery) column(at int, name string) *columnValues {
 func (d *delivery) newColumn(name string) *columnValues {
 	c := &columnValues{
 		name: name, habit: d.table.Habits[name], typ: d.table.slots[name].typ, given: d.givenFor(name),
-		isKey: slices.Contains(d.key, name), declared: d.declared(name) != nil,
+		isKey: slices.Contains(d.key, name), declared: d.declared(name) != nil, masked: d.tableUses.mayMask(name),
 	}
 	mayBeTyped := c.habit.Older || c.habit.Empty || d.onTrial && c.habit.Remark != ""
 	switch {
@@ -124,7 +128,7 @@ func (d *delivery) newColumn(name string) *columnValues {
 	case c.declared:
 		c.typ = d.declared(name).typ
 	case c.typ == "":
-		c.typ = d.usesOf(d.id).Compared[name]
+		c.typ = d.tableUses.Compared[name]
 	case c.typ == typeText && mayBeTyped:
 		c.typ, c.reviewed = "", true
 	}

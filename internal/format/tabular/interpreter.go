@@ -206,7 +206,7 @@ func (in interpreter) meaningOf(c *columnValues, v cell) *meaning {
 
 // refusal returns the meaning of a value that cannot be read. Unless it is tolerable, the source waits.
 func (c *columnValues) refusal(v cell, tolerable bool, why string) *meaning {
-	err := fmt.Errorf("the value %q of column %s %s", v.datum.B, c.name, why)
+	err := fmt.Errorf("%s of column %s %s", describeValue(v.text(), c.masked), c.name, why)
 	if !tolerable {
 		err = &waitError{err}
 	}
@@ -223,6 +223,9 @@ func subjectOf(kind notation.Reading) string {
 
 func (in interpreter) question(c *columnValues, v cell) string {
 	question := "can mean " + strings.Join(v.form.Meanings(v.datum.B), " or ")
+	if c.masked {
+		question = "has more than one reading"
+	}
 	if c.reading != 0 {
 		question += ", and other values disagree about the " + subjectOf(v.form.Kind)
 	}
@@ -262,7 +265,7 @@ func (all *deliveries) add(id string, ch *change, r *record.Record) {
 	d := &delivery{
 		options: all.options, id: id, file: string(file), separator: string(header(r, contract.SeparatorHeader)),
 		table: all.tables[id], byName: make(map[string]*columnValues, len(ch.fields)), first: r,
-		onTrial: all.trials[id] != nil,
+		onTrial: all.trials[id] != nil, tableUses: all.usesOf(id),
 	}
 	if d.table == nil {
 		d.table = &table{}

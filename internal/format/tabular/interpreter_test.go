@@ -120,6 +120,35 @@ func TestSpellings(t *testing.T) {
 	}
 }
 
+func TestErrorsHideMaskedValues(t *testing.T) {
+	t.Parallel()
+	const secret = "731"
+	cases := map[string]struct{ keys, files []string }{
+		"ambiguous":     {files: []string{"id;v\n1;1.731\n"}},
+		"contradiction": {keys: []string{"record.decimal=.", "table.columns.v=decimal"}, files: []string{"id;v\n1;731,5\n"}},
+		"rounded":       {keys: []string{"table.columns.v=bigint"}, files: []string{"id,v\n1,4.00731E+15\n"}},
+		"wrong type":    {keys: []string{"table.columns.v=date"}, files: []string{"id,v\n1,x731\n"}},
+		"becomes text":  {files: []string{"id,v\n1,5\n", "id,v\n2,x731\n"}},
+	}
+	for name, c := range cases {
+		for step, use := range map[string]string{"mask": `{"columns":["v"],"edited":["v"]}`, "function": `{"all":true}`} {
+			t.Run(name+"/"+step, func(t *testing.T) {
+				t.Parallel()
+				f := newFolder(t)
+				var message string
+				for i, text := range c.files {
+					f.write(fmt.Sprint(i, ".csv"), text)
+					f.restart(append(slices.Clip(c.keys), "table.key=id", "table.step.columns=["+use+"]")...)
+					message = strings.Join(f.sync(), "\n")
+				}
+				if strings.Contains(message, secret) || !strings.Contains(message, "line 2: a value") {
+					t.Errorf("want the place without the value, got: %s", message)
+				}
+			})
+		}
+	}
+}
+
 func TestWaitOutlastsRestart(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t)

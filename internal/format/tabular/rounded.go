@@ -31,8 +31,8 @@ func (c *columnValues) checkRounded() {
 			c.rounded = c.rounded || !c.takes(v)
 			return false
 		}
-		err := fmt.Errorf("the value %q of column %s lacks digits, as if a spreadsheet had rounded it; export the "+
-			"file again with all digits, or declare the type decimal or text under columns", v.datum.B, c.name)
+		err := fmt.Errorf("%s of column %s lacks digits, as if a spreadsheet had rounded it; export the file again "+
+			"with all digits, or declare the type decimal or text under columns", describeValue(v.text(), c.masked), c.name)
 		if !c.declared {
 			err = &waitError{err}
 		}

@@ -94,6 +94,7 @@ type slot struct {
 	at       int
 	typ      string
 	declared *declaration
+	masked   bool
 }
 
 func newTable(o *options, l layout) (*table, error) {
@@ -110,7 +111,7 @@ func newTable(o *options, l layout) (*table, error) {
 		if err := checkName(c.Name); err != nil {
 			return nil, err
 		}
-		s := slot{at: -1, typ: c.Type, declared: o.declared(c.Name)}
+		s := slot{at: -1, typ: c.Type, declared: o.declared(c.Name), masked: t.uses.mayMask(c.Name)}
 		if slices.Contains(l.Key, c.Name) || matches(o.approved, l.id()+"."+c.Name) {
 			s.at = t.addColumn(i+1, c, s.declared != nil || l.Habits[c.Name].Firm)
 		} else {
@@ -228,8 +229,12 @@ func (s slot) datum(c *record.Column, v *value) (record.Datum, error) {
 	}
 	datum, err := toDatum(c, d.unitUS, read)
 	if err != nil {
-		return datum, fmt.Errorf("the value %.40q of column %s does not fit the type %s: %w; correct the value, or "+
-			"declare another type under columns", v.text(), v.name, cmp.Or(d.spelling, spell(s.typ)), err)
+		misfit := fmt.Errorf("%s of column %s does not fit the type %s",
+			describeValue(v.text(), s.masked), v.name, cmp.Or(d.spelling, spell(s.typ)))
+		if !s.masked { // parsers quote their input
+			misfit = fmt.Errorf("%w: %w", misfit, err)
+		}
+		return datum, fmt.Errorf("%w; correct the value, or declare another type under columns", misfit)
 	}
 	return datum, nil
 }

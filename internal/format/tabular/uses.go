@@ -22,6 +22,8 @@ type Use struct {
 	Columns []string `json:"columns,omitempty"`
 	// Required lists the columns that the step expects in each record.
 	Required []string `json:"required,omitempty"`
+	// Edited lists the columns that the step may mask or remove.
+	Edited []string `json:"edited,omitempty"`
 	// Compared has the ConstantType of the constants with which the step compares a column. A new column
 	// starts with that type.
 	Compared map[string]string `json:"compared,omitempty"`
@@ -75,10 +77,24 @@ func (o *options) usesOf(id string) Use {
 		if matches(u.tables, id) {
 			sum.All, sum.Columns = sum.All || u.All, append(sum.Columns, u.Columns...)
 			sum.Required = append(sum.Required, u.Required...)
+			sum.Edited = append(sum.Edited, u.Edited...)
 			maps.Copy(sum.Compared, u.Compared)
 		}
 	}
 	return sum
+}
+
+// mayMask reports whether a step may hide the values of a column.
+func (u *Use) mayMask(column string) bool {
+	return u.All || slices.Contains(u.Edited, column)
+}
+
+// describeValue names a value in a message. The status and the log must not show a masked one.
+func describeValue(text string, masked bool) string {
+	if masked {
+		return "a value"
+	}
+	return fmt.Sprintf("the value %.40q", text)
 }
 
 // dependent names the part of the pipeline that depends on a column's type, or returns "".
@@ -120,8 +136,8 @@ func (t *table) checkTypes(described, before *table, ch *change, r *record.Recor
 			fix += " and adapt the step. If the value means NULL, list it in " + config.RecordNulls +
 				" in the source's config, with the other markers in use, such as N/A"
 		}
-		return &waitError{fmt.Errorf("the value %.40q would change column %s from %s to text, but %s depends on its "+
-			"type; %s", v.text(), v.name, spell(was), dependent, fix)}
+		return &waitError{fmt.Errorf("%s would change column %s from %s to text, but %s depends on its type; %s",
+			describeValue(v.text(), now.masked), v.name, spell(was), dependent, fix)}
 	}
 	return nil
 }
