@@ -152,7 +152,7 @@ func play(evil string) {
 				}
 				c.Update("email", func(string) string { return "***" })
 				return []millrace.Record{r.With(c)}, nil
-			case evil == "flood":
+			case evil == "flood" && seen%10 == 0:
 				fmt.Println(strings.Repeat("x", 10000))
 			}
 			if seen == 0 && evil == "burn" {
