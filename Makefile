@@ -250,8 +250,8 @@ vet-macos: ## checks that all programs compile for macOS
 	cd deploy/operator && go build -o /dev/null .
 
 .PHONY: bench
-bench: build ## compares Debezium and Millrace on this machine, about an hour; updates docs/benchmarks.md
-	go run ./internal/dev/bench -json internal/dev/bench/results.json -doc docs/benchmarks.md
+bench: build-millrace venv node ## measures Millrace beside its peers, about an hour; updates docs/benchmarks.md
+	internal/dev/bench/page
 
 .PHONY: bench-go
 bench-go: ## Go benchmarks for benchstat: make bench-go PKG=./internal/format/convert BENCH=Canal

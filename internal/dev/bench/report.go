@@ -23,8 +23,12 @@ type report struct {
 }
 
 func newReport(ctx context.Context, results []result) report {
-	out, _ := exec.CommandContext(ctx, "git", "describe", "--always", "--dirty").Output()
+	out, _ := exec.CommandContext(ctx, "git", "describe", "--always").Output()
 	commit := strings.TrimSpace(string(out))
+	// A run's own results do not count as changes.
+	if exec.CommandContext(ctx, "git", "diff", "--quiet", "HEAD", "--", ":/", ":!*.md", ":!*results.json").Run() != nil {
+		commit += "-dirty"
+	}
 	return report{time.Now().UTC().Format(time.DateOnly), commit, runtime.Version(), runtime.NumCPU(), results}
 }
 
@@ -204,6 +208,9 @@ func spread(v []float64) string {
 	form := "%.0f"
 	if median(v) < 100 {
 		form = "%.1f"
+	}
+	if len(v) == 1 {
+		return fmt.Sprintf(form, v[0])
 	}
 	return fmt.Sprintf(form+" ("+form+" – "+form+")", median(v), v[0], v[len(v)-1])
 }
