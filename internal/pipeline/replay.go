@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/pipeline/rewind"
 )
 
@@ -73,7 +74,7 @@ func (o observation) replayTarget(name string) (Member, error) {
 	switch senders := o.senders(sink); {
 	case !sink.AsTarget().Events:
 		reason = "it keeps a copy, in which old changes would replace newer rows. To correct a table, use " +
-			"millrace pipeline table reload"
+			shell.Command("millrace pipeline table reload", o.Spec.Name, "TABLE")
 	case !sink.canReplay():
 		reason = sink.AsTarget().NoReplay
 	case slices.ContainsFunc(senders, func(m Member) bool { return keepsState(m.Config) }):

@@ -139,7 +139,7 @@ func cleanTargets(ctx context.Context, p *Pipeline) (left []api.Leftover) {
 	for _, m := range p.With(api.RoleTarget) {
 		if err := m.clean(ctx); err != nil {
 			left = append(left, api.Leftover{
-				Message: fmt.Sprintf("The target %q still has the progress of connector %s: %v", m.Part, m.Name, err),
+				Message: fmt.Sprintf("The target %q still has this pipeline's progress: %v", m.Part, err),
 				Fix:     "Drop its tables " + ownTables + " when no connector writes there any more.",
 			})
 		}

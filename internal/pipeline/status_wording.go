@@ -74,6 +74,14 @@ func (o observation) rewriteProof(proof *api.TableProof) *api.TableProof {
 	return &rewritten
 }
 
+// Label names a member as the pipeline's file does, for use inside a sentence.
+func (m Member) Label() string {
+	if m.Role == api.RoleStep {
+		return fmt.Sprintf("a step of %q", m.Part)
+	}
+	return fmt.Sprintf("the %s %q", m.Role, m.Part)
+}
+
 // subjectOf names a member at the start of a sentence.
 func (p *Pipeline) subjectOf(m Member) string {
 	switch {

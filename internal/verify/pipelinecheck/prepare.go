@@ -201,7 +201,7 @@ func (r *checkRun) restartSink(ctx context.Context, id tableID) error {
 			continue
 		}
 		if err := r.cluster.SetState(ctx, id.sink, commandv1.TargetState_TARGET_STATE_RUNNING); err != nil {
-			return fmt.Errorf("connector %s is still stopped: %w; run millrace pipeline resume %s", id.sink, err, p.Spec.Name)
+			return fmt.Errorf("the target is still stopped: %w; run millrace pipeline resume %s", err, p.Spec.Name)
 		}
 	}
 	return nil

@@ -112,18 +112,18 @@ func (s *session) isStalled(id tableID) bool {
 }
 
 // trouble says why a connector moves no records, or returns nil. With final, only a user can change that.
-func (c *Cluster) trouble(connector string) (final bool, err error) {
-	p, err := c.progressOf(connector, "")
+func (c *Cluster) trouble(m pipeline.Member) (final bool, err error) {
+	p, err := c.progressOf(m.Name, "")
 	switch {
 	case err != nil:
 		return true, err
 	case len(p.Tasks) == 0:
-		return false, fmt.Errorf("connector %s has no tasks", connector)
+		return false, fmt.Errorf("%s has no tasks", m.Label())
 	}
 	for _, t := range p.Tasks {
 		if t.State != "RUNNING" || t.Retrying != "" {
 			cause, _, _ := strings.Cut(cmp.Or(t.Error, t.Retrying, "its task is "+t.State), "\n")
-			return t.State == "FAILED" && t.RetryAtUnixMS == 0, fmt.Errorf("connector %s: %s", connector, cause)
+			return t.State == "FAILED" && t.RetryAtUnixMS == 0, fmt.Errorf("%s: %s", m.Label(), cause)
 		}
 	}
 	return false, nil
@@ -141,9 +141,9 @@ func wanted(m pipeline.Member) bool { return m.State == commandv1.TargetState_TA
 func (s *session) halted(c *Cluster, id tableID) error {
 	for _, m := range s.path(id) {
 		if !wanted(m) {
-			return fmt.Errorf("connector %s is paused or stopped", m.Name)
+			return fmt.Errorf("%s is paused or stopped", m.Label())
 		}
-		if final, err := c.trouble(m.Name); final {
+		if final, err := c.trouble(m); final {
 			return err
 		}
 	}
@@ -195,7 +195,7 @@ func (s *session) mark(id tableID) func(context.Context) (bool, error) {
 			}
 		}
 		for _, m := range s.path(id) {
-			_, err := s.cluster.trouble(m.Name)
+			_, err := s.cluster.trouble(m)
 			trouble = cmp.Or(err, trouble)
 		}
 		if trouble == nil || healthy.IsZero() {

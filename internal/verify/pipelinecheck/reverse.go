@@ -147,7 +147,7 @@ func (c *Cluster) awaitStream(ctx context.Context, p *pipeline.Pipeline) error {
 	began := time.Now()
 	// A task that is still starting would lose the signal, which is repeated only after seconds.
 	if err := poll(ctx, func(context.Context) (bool, error) {
-		final, err := c.trouble(source.Name)
+		final, err := c.trouble(source)
 		return err == nil || final || time.Since(began) > troubleMax, nil
 	}); err != nil {
 		return err
