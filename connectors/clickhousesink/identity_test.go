@@ -259,7 +259,8 @@ func TestUnsteadyExchange(t *testing.T) {
 			if err := step.do(); !connectors.IsRetriable(err) {
 				t.Fatalf("%+v: got %v", fault, err)
 			}
-			if b.db.server = steady; !step.done() {
+			b.db.server = steady
+			if !step.done() {
 				must(t, step.do())
 			}
 		}
