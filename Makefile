@@ -150,7 +150,7 @@ test-go: ## Go tests, and a list of the slowest; PKG=./connectors/sqlsink RUN=Sn
 # Hence -count 1, also for the operator.
 .PHONY: test-iceberg
 test-iceberg: ## tests of the connector for Iceberg, which is a module of its own
-	cd connectors/iceberg && AWS_EC2_METADATA_DISABLED=true go test -vet=off -count 1 ./...
+	cd connectors/iceberg && AWS_EC2_METADATA_DISABLED=true go test -vet=off -count 1 -timeout $(TIMEOUT) ./...
 
 # Tests with the build tag "lake" need Spark, a Hive metastore, moto and more readers.
 LAKE_TOOLS ?= $(CACHE)/iceberg
@@ -169,7 +169,7 @@ soak-iceberg: build ## MySQL to Iceberg for MINUTES with faults and Spark; five 
 # Without vet, which would go through Kubernetes' packages a second time.
 .PHONY: test-operator
 test-operator: ## tests of the Kubernetes operator, which is a module of its own, with a real API server and node
-	cd deploy/operator && go test -vet=off -count 1 ./...
+	cd deploy/operator && go test -vet=off -count 1 -timeout $(TIMEOUT) ./...
 
 .PHONY: times
 times: ## packages that took 5 s or more in the last test run, with wall time and processor time

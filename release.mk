@@ -80,7 +80,8 @@ $(RELEASED)/bin/millrace-iceberg:
 	$(MAKE) --no-print-directory -C $(RELEASED) build VERSION=bac1e0d2 COMMIT=bac1e0d2
 
 test-upgrade: venv $(RELEASED)/bin/millrace-iceberg
-	MILLRACE_UPGRADE=1 MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run go test -vet=off -count 1 ./internal/dev/systest -run TestRollingUpgrade -v
+	MILLRACE_UPGRADE=1 MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run go test -vet=off -count 1 -timeout $(TIMEOUT) \
+	  ./internal/dev/systest -run TestRollingUpgrade -v
 	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run go test -vet=off -count 1 -timeout $(TIMEOUT) ./internal/dev/pipelinetest \
 	  -run TestUpgrade -v -args -pipelinetest.release $(RELEASED)/bin/millrace
 
