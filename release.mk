@@ -89,6 +89,7 @@ HOST_ARCH = $(shell go env GOHOSTARCH)
 $(RELEASED)/bin/millrace-operator.tar.gz: $(RELEASED)/bin/millrace-iceberg
 	go -C $(RELEASED) build -buildvcs=false -o bin/ ./sdk/go/examples/maskorders
 	go -C $(RELEASED)/deploy/operator build -buildvcs=false -o ../../bin/millrace-operator .
+	go -C $(RELEASED) run ./internal/dev/licenses -target linux-$(HOST_ARCH) deploy/operator bin/licenses/millrace-operator.txt
 	$(PYTHON) $(RELEASED)/deploy/docker/image.py $(@D) $(HOST_ARCH) millrace:released $(@D)/millrace.tar.gz
 	$(PYTHON) $(RELEASED)/deploy/docker/image.py $(@D) $(HOST_ARCH) millrace-operator:released $@ operator.Dockerfile
 
