@@ -46,7 +46,7 @@ func TestEditedColumns(t *testing.T) {
 		`row.change("a", "***")`:                  "a",
 		`row.without(["b", "a"])`:                 "a b",
 		`has(row.a) ? row.change("a", "x") : row`: "a",
-		`row.a > 1`:                               "",
+		`row.a > 1`: "",
 	} {
 		var finder useFinder
 		if got := strings.Join(finder.expressionUse("", expression).Edited, " "); got != want {
