@@ -148,8 +148,8 @@ func (s *Service) repeatStop(ctx context.Context, p *Pipeline) (*Pipeline, error
 		o := s.awaitTables(ctx, c.old)
 		isStarting := func(m Member) bool { return m.State == running && !o.runs(m) && !o.hasFailed(m) }
 		if slices.ContainsFunc(o.Members, isStarting) {
-			return nil, fault.New(fault.Unavailable, "The old connectors must deliver their changes, but have not "+
-				"started; see millrace cluster status")
+			return nil, fault.New(fault.Unavailable, "The pipeline must first deliver its waiting changes, but its tasks "+
+				"have not started; see millrace cluster status")
 		}
 		if err := s.catchUp(ctx, c); err != nil {
 			return nil, err
@@ -199,7 +199,7 @@ func (s *Service) placeNewReaders(ctx context.Context, c *change) error {
 				continue
 			}
 			if err := s.cluster.StartAtEnd(ctx, m.Name, topic); err != nil {
-				return fault.New(fault.Unavailable, "Cannot store the first offset of connector %s: %v", m.Name, err)
+				return fault.New(fault.Unavailable, "Cannot store the first offset of %s: %v", m.Label(), err)
 			}
 		}
 	}
@@ -234,7 +234,7 @@ func (s *Service) detachOffsets(ctx context.Context, sinks []Member) error {
 			continue
 		}
 		if err := admin.CommitGroup(ctx, group, detached); err != nil {
-			return fault.New(fault.Unavailable, "Cannot store the offsets of connector %s: %v", m.Name, err)
+			return fault.New(fault.Unavailable, "Cannot store the offsets of %s: %v", m.Label(), err)
 		}
 	}
 	return nil
