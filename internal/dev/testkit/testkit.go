@@ -67,8 +67,8 @@ func Eventually(t testing.TB, timeout time.Duration, what string, cond func() er
 			t.Fatalf("%s: not within %s: %v", what, timeout, err)
 		}
 		pause := min(max(waited/20, 10*time.Millisecond), 100*time.Millisecond)
-		// A costly check, such as a comparison of tables, must leave processor time for the work that it waits for.
-		time.Sleep(max(pause, min(time.Since(tried), time.Second)))
+		// A costly check, such as a run of the CLI, must leave processor time for the work that it waits for.
+		time.Sleep(max(pause, min(3*time.Since(tried), 2*time.Second)))
 	}
 }
 
