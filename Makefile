@@ -63,7 +63,7 @@ connect-host: ## bin/connect-host, the program that runs Kafka Connect's plugins
 # --- tests ------------------------------------------------------------------------------------------------------------
 
 # JVMs of tests end before their optimizing compiler pays off. Benchmarks keep it.
-test-integration test-all test-go: export SERVERS_JAVA_OPTIONS := -XX:TieredStopAtLevel=1
+test-integration test-all test-slow test-go: export SERVERS_JAVA_OPTIONS := -XX:TieredStopAtLevel=1
 test-integration test-all: export MAVEN_OPTS += -XX:TieredStopAtLevel=1
 
 SUITES := test-operator test-iceberg test-python test-typescript test-java
@@ -94,13 +94,16 @@ install-test-tools: ## installs the programs for lint and test-integration, as r
 test-integration: prepare ## the race detector, and all tests that make test has not passed on this working tree; a missing server fails
 	PASSED=$(PASSED) $(SERVERS) run $(MAKE) --no-print-directory test-go WITH='$(SUITES)'
 
-# With the race detector, the system tests alone need more than half an hour, and the simulation ten times its time.
-.PHONY: test-all
-test-all: export MILLRACE_INCUMBENTS := 1
-test-all: export SYSTEST_ROWS := 200000
-test-all: export SCALE_CONNECTORS := 200
-test-all: export TIMEOUT := 5h
-test-all: export UNRACED := /internal/(dev/(systest|sim)|pipeline/control)$$
+.PHONY: test-all test-slow
+test-all test-slow: export MILLRACE_INCUMBENTS := 1
+test-all test-slow: export SYSTEST_ROWS := 200000
+test-all test-slow: export SCALE_CONNECTORS := 200
+test-all test-slow: export TIMEOUT := 5h
+# The race detector does not see into the programs that system tests start, and slows the simulations tenfold.
+test-all: export UNRACED := /internal/(dev/(systest|pipelinetest|fuzzsql|sim)|pipeline/control)$$
+test-slow: prepare ## Go tests including those that CI skips: make test-slow PKG=./connectors/sqlsink RUN=Stream
+	$(SERVERS) install canal
+	$(SERVERS) run $(MAKE) --no-print-directory test-go
 test-all: ## lint and all tests, plus the race detector, live Debezium, Canal and Kafka Connect, large data, demo, soak and Docker
 	$(MAKE) --no-print-directory -k -j 2 lint vet-macos prepare || failed=1; \
 	$(SERVERS) install canal || failed=1; \
@@ -133,8 +136,9 @@ TIMES := $(CACHE)/test-times.tsv
 # The tests of MongoDB's sink are the quickest that run the driver for copies through crashes.
 CONCURRENT := /millrace/(worker|coordinator|internal/(kafka|pipeline|verify)|connectors/mongosink)(/|$$)
 RACED = $(if $(RACE),.,$(if $(filter ./...,$(PKG)),$(CONCURRENT)))
-# The controller has no goroutines, and its simulation would take ten times as long.
-export UNRACED ?= /pipeline/control$$
+# The controller has no goroutines, and its simulation would take ten times as long. The tests of the other two
+# packages mostly compute; make test-all runs them with the detector.
+export UNRACED ?= /internal/(pipeline/control|pipeline|verify/derive)$$
 # Targets that run before the packages, beside the system tests.
 WITH ?=
 

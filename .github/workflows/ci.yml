@@ -31,6 +31,22 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
 
+  slow:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    container:
+      image: golang:1.26-bookworm
+      options: --init --shm-size 1g
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the tests of upgrades build earlier releases
+          persist-credentials: false
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: make install-test-tools
+      - run: make test-slow WITH=test-iceberg
+
   # This needs Go's online database, so it is no part of .ci/run.
   vulnerabilities:
     runs-on: ubuntu-24.04
