@@ -2,7 +2,6 @@ package clickhousesink
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -14,20 +13,15 @@ import (
 )
 
 func TestTableCases(t *testing.T) {
+	testkit.Slow(t)
 	kitchens(t, func(t *testing.T, k kitchen) {
 		skip := map[string]string{}
 		if k.version < 2109 {
-			testkit.Slow(t)
 			skip["zero_date"] = "dates are text on this server"
 			skip["replaced_with_index"] = "this server has no indexes"
 		}
-		if os.Getenv(testkit.Incumbents) == "" {
-			for name := range strings.FieldsSeq("key rename defaults retype renamed_rows swap") {
-				skip["shards_"+name] = "make test-all runs this case"
-			}
-		}
 		connectortest.Tables{
-			Skip: skip, Crashes: os.Getenv(testkit.Incumbents) != "",
+			Skip: skip, Crashes: true,
 			Open: func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
 				var more []string
 				for key, value := range tc.Config {

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"log/slog"
 	"net/http"
-	"os"
 	"strings"
 	"testing"
 
@@ -17,6 +16,7 @@ import (
 )
 
 func TestTableCases(t *testing.T) {
+	testkit.Slow(t)
 	s := testkit.Search(t, "opensearch")
 	prefix := s.Prefix(t)
 	for _, together := range []string{"false", "true"} { // the server would guess a signed type
@@ -57,7 +57,7 @@ func TestTableCases(t *testing.T) {
 			}
 			return found.Columns
 		},
-		Crashes: os.Getenv(testkit.Incumbents) != "",
+		Crashes: true,
 		Skip: map[string]string{
 			"missing_table": noSchema, "missing_column": noSchema,
 			"changed_key": "the sink continues with a finding, which TestChangedKey checks",

@@ -20,6 +20,7 @@ import (
 
 // The library reads the tables here, since a process of DuckDB for each case would take too long.
 func TestTableCases(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	t.Run("rest", func(t *testing.T) {
 		props := map[string]string{"uri": icetest.NewREST(t).URL}
@@ -92,7 +93,7 @@ func testTableCases(t *testing.T, format string, props map[string]string) {
 				t.Fatal(err)
 			}
 		},
-		Crashes: os.Getenv(testkit.Incumbents) != "",
+		Crashes: true,
 		Skip:    map[string]string{"missing_key": "the sink appends the rows of a table without a key"},
 	}.Run(t)
 }

@@ -84,6 +84,7 @@ func TestRestoredCluster(t *testing.T) {
 
 // TestInterruptedChanges kills the node while a lock in the target holds up a reload, and a deletion.
 func TestInterruptedChanges(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	r := startCopy(t, postgresDatabase(t, "REPLICATION"), "",

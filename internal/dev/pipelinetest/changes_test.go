@@ -3,10 +3,13 @@ package pipelinetest
 import (
 	"fmt"
 	"testing"
+
+	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 // TestChangesLoadLittle changes a pipeline. A reload would remove the rows that only the copies have.
 func TestChangesLoadLittle(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	source := sourceServer(t, "postgres")(t)
 	first, second, n := newTarget(t, "postgres", source), newTarget(t, "postgres", source), startNode(t)

@@ -73,6 +73,7 @@ func (m move) expectRefusal(args []string, texts ...string) {
 }
 
 func TestInstalledSchemaInPostgres(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source, target := installedEnds(t, "mariadb", "postgres")

@@ -146,6 +146,7 @@ func TestMongoDBForApplication(t *testing.T) {
 }
 
 func TestMongoDBInSearch(t *testing.T) {
+	testkit.Slow(t)
 	server, search := testkit.MongoDB(t), testkit.Search(t, "opensearch")
 	t.Parallel()
 	n, db, prefix := startNode(t), server.Database(t), search.Prefix(t)

@@ -166,6 +166,7 @@ func TestMongoDB(t *testing.T) {
 
 // Two collections merge as shards. One of them is dropped in a part of the oplog that the server discards.
 func TestMongoDBShardsAndLostOplog(t *testing.T) {
+	testkit.Slow(t)
 	server, ctx := testkit.MongoInstance(t, "oplogSize=1", "syncdelay=1"), t.Context()
 	t.Parallel()
 	db, tg, filler := server.Database(t), newTarget(t, "postgres", nil), server.Database(t).Collection("filler")

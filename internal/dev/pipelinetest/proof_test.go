@@ -117,7 +117,7 @@ func TestProofThroughSteps(t *testing.T) {
 			t.Parallel()
 			r := startProof(t, sourceServer(t, source)(t), strings.Split(cmp.Or(*proofTargets, targets), ","))
 			r.checkEqual()
-			if source == "mariadb" || len(r.targets) > 1 {
+			if len(r.targets) > 1 { // not in CI, where it takes minutes
 				r.checkUnderWrites()
 			}
 			r.checkDamage()

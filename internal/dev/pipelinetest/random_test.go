@@ -36,18 +36,24 @@ type scenario struct {
 
 var fixedScenarios = map[string][]scenario{
 	"mysql":    {{"postgres", "canal-json", 1}},
-	"mariadb":  {{"mysql+opensearch", "debezium-json", 27}},
 	"postgres": {{"clickhouse", "canal-json", 6}},
 }
 
 // slowScenarios follow the fixed ones in make test-all.
-var slowScenarios = map[string][]scenario{"mysql": {{"iceberg", "avro", 2}}, "postgres": {{"mariadb", "protobuf", 5}}}
+var slowScenarios = map[string][]scenario{
+	"mysql":    {{"iceberg", "avro", 2}},
+	"mariadb":  {{"mysql+opensearch", "debezium-json", 27}},
+	"postgres": {{"mariadb", "protobuf", 5}},
+}
 
 func TestRandom(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for kind := range strings.SplitSeq(*sourceList, ",") {
 		t.Run(kind, func(t *testing.T) {
+			if len(fixedScenarios[kind]) == 0 && *minutes == 0 && *onlySeed == 0 {
+				testkit.Slow(t)
+			}
 			t.Parallel()
 			newSource := sourceServer(t, kind)
 			for s := range scenarios(kind) {

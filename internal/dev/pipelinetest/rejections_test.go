@@ -42,6 +42,7 @@ var rejectionScenarios = []struct {
 
 // TestRejectedRows runs the same scenarios against all targets of events.
 func TestRejectedRows(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Integration(t, "database servers and queues")
 	t.Parallel()
 	for _, kind := range rejectingTargets {

@@ -226,6 +226,7 @@ func (r *replayRun) requireSameAgain(since string, first map[string][]string) {
 }
 
 func TestReplay(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Integration(t, "database servers and Python")
 	t.Parallel()
 	r := newReplayRun(t, "mariadb")

@@ -265,6 +265,7 @@ func TestOwnSchemaWithinMySQL(t *testing.T) {
 var invalidText = regexp.MustCompile(`invalid text replaced since the task started: \d+, in \w+\.notes\.body`)
 
 func TestApplicationTypesInPostgres(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source, target := mysqlSource(t, "mariadb", testkit.MariaDB(t)), postgresDatabase(t, "")

@@ -95,6 +95,7 @@ func partsChange(kind, row string) string {
 }
 
 func TestRecordSources(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	copies := postgresDatabase(t, "")
 	redisURL, redisAddr := testkit.Queue(t, "redis")

@@ -71,6 +71,7 @@ func (c splitCluster) awaitComparer(rowsMin int, former ...*fleet.Node) (worker 
 }
 
 func TestWorkerWithLabelsCompares(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := startSplitCluster(t, 100, "a", "b")
 	c.startCopy("config: {placement.labels: name=b}", `every: "off", repair: false`)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 const (
@@ -32,6 +33,7 @@ CREATE TRIGGER touched BEFORE UPDATE ON jobs FOR EACH ROW EXECUTE FUNCTION touch
 
 // The test follows the advice of a cut-over until nothing differs.
 func TestCutoverComparesCatalogs(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	ctx, src, dst := t.Context(), sideOf(t, "postgres", ""), sideOf(t, "postgres", "")
 	_, c := nodes(t, 1, "--embedded-kafka", "127.0.0.1:0")
@@ -70,6 +72,7 @@ func TestCutoverComparesCatalogs(t *testing.T) {
 
 // No value stops its table, and the comparison knows the replacements.
 func TestValuesBeyondMySQL(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	ctx, src, dst := t.Context(), sideOf(t, "postgres", ""), sideOf(t, "mysql", "")
 	_, c := nodes(t, 1, "--embedded-kafka", "127.0.0.1:0")

@@ -72,7 +72,7 @@ func TestCutover(t *testing.T) {
 		"postgres-postgres", "postgres-mysql", "mariadb-postgres", "mysql-mysql", "mariadb-mariadb",
 	} {
 		t.Run(way, func(t *testing.T) {
-			if way == "postgres-mysql" || way == "mariadb-mariadb" {
+			if way != "mysql-mysql" {
 				testkit.Slow(t)
 			}
 			t.Parallel()

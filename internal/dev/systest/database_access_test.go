@@ -75,6 +75,7 @@ func (g guardedTable) awaitCopy(t *testing.T, rows int) {
 
 // Both sources, both dialects of the sink and verify use OpenSSH. The tunnels die while rows are written.
 func TestTunnelsDieUnderLoad(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	tunnel := testkit.Bastion(t)
 	link := connectortest.NewProxy(t, tunnel["ssh.host"])

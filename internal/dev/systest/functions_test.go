@@ -412,6 +412,7 @@ func TestFunctionRefusals(t *testing.T) {
 // A shadow on live input finds a planted difference of one in 10,000 records and names its field; nothing of what it makes is written; the gate lets it take
 // over when enough is compared and the difference is accepted; by rule a version takes over by itself.
 func TestFunctionShadow(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
@@ -527,6 +528,7 @@ func TestFunctionShadow(t *testing.T) {
 
 // A version runs over what a topic holds: into another topic, or beside another version, with the records in which they differ named by field.
 func TestFunctionReplay(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

@@ -134,6 +134,7 @@ func teller(ctx context.Context, t *testing.T, broker string) func(from, n int) 
 
 // A digest gathers for as long as it is told to, and that is no stall.
 func TestNotifyDigest(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

@@ -20,6 +20,7 @@ import (
 )
 
 func TestProofFindsChangedRow(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	ctx := t.Context()
 	src, dst := sideOf(t, "mariadb", ""), sideOf(t, "postgres", "")

@@ -15,6 +15,7 @@ import (
 
 // The leader validates and places connectors of a plugin that only another worker has.
 func TestPluginOfOneWorker(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	t.Run("program", func(t *testing.T) {
 		runPluginOfOneWorker(t, "outside-lines", "--plugin.path", filepath.Dir(buildProgram(t, "../testkit/outside")))
