@@ -268,10 +268,11 @@ func loadTime(r copied) float64    { return r.Load.Seconds }
 func backlogTime(r copied) float64 { return r.Backlog.Seconds }
 
 func copyTable(results []copied) string {
-	var b strings.Builder
-	b.WriteString("| route | tables | system | first load, s | pipeline's time | backlog, s | pipeline's time " +
-		"| latency p50, ms | p99, ms | worker, CPU s | broker, CPU s | worker, MB | idle, % of a core |\n" +
-		strings.Repeat("|---", 13) + "|\n")
+	header := []string{
+		"route", "tables", "system", "first load, s", "pipeline's time", "backlog, s", "pipeline's time",
+		"latency p50, ms", "p99, ms", "worker, CPU s", "broker, CPU s", "worker, MB", "idle, % of a core",
+	}
+	var rows [][]string
 	for _, r := range results {
 		if r.Round > 1 {
 			continue
@@ -280,15 +281,15 @@ func copyTable(results []copied) string {
 		ratio := func(of func(copied) float64) string {
 			return strings.TrimPrefix(fmt.Sprintf("%.2f ×", r.ratio(results, of)), "0.00 ×")
 		}
-		fmt.Fprintf(&b, "| %s |\n", strings.Join([]string{
+		rows = append(rows, []string{
 			r.Route, strconv.Itoa(r.Tables), r.System, cell(loadTime), ratio(loadTime), cell(backlogTime), ratio(backlogTime),
 			cell(func(x copied) float64 { return x.P50 }), cell(func(x copied) float64 { return x.P99 }),
 			cell(func(x copied) float64 { return x.Load.Worker + x.Backlog.Worker }),
 			cell(func(x copied) float64 { return x.Load.Broker + x.Backlog.Broker }),
 			cell(func(x copied) float64 { return x.PeakMB }), cell(func(x copied) float64 { return x.Idle }),
-		}, " | "))
+		})
 	}
-	return b.String()
+	return markdownTable(header, rows)
 }
 
 // copyChart draws the pipeline's times relative to those of PostgreSQL's replication.
