@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // result is one system's figures for one table in one round. Rates are rows a second, times milliseconds, sizes bytes.
@@ -60,7 +61,11 @@ func rates(ctx context.Context, e *env, start func(context.Context) (*system, er
 	if r.SnapshotPeak, _, err = s.usage(); err != nil {
 		return r, err
 	}
-	if err := settle(ctx, e, topic, db, sh); err != nil {
+	// Debezium repeats its snapshot if it stops before it has committed a change.
+	if _, err := db.ExecContext(ctx, sh.inserting(sh.values, 0, 1)); err != nil {
+		return r, err
+	}
+	if err := e.awaitRows(ctx, topic, have+1); err != nil {
 		return r, err
 	}
 	if err := s.call(ctx, "PUT", "/connectors/"+prefix+"/stop", nil, 204); err != nil {
@@ -85,46 +90,22 @@ func rates(ctx context.Context, e *env, start func(context.Context) (*system, er
 		return r, err
 	}
 	r.CPUPerRow = float64(cpu.Microseconds()) / float64(have+sh.rows+1)
-	if err := e.awaitCommit(ctx, topic, from+int64(sh.rows)); err != nil {
+	if err := e.awaitRows(ctx, topic, have+sh.rows+1); err != nil {
 		return r, err
 	}
-	if err := s.call(ctx, "DELETE", "/connectors/"+prefix, nil, 204); err != nil {
-		return r, err
-	}
-	return r, e.exactly(ctx, topic, have+sh.rows+1)
+	return r, s.call(ctx, "DELETE", "/connectors/"+prefix, nil, 204)
 }
 
-// awaitCommit waits until a topic's transactions are committed up to an offset. watch also counts the rows of an open
-// transaction, which deleting the connector would abort.
-func (e *env) awaitCommit(ctx context.Context, topic string, offset int64) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	a, err := kafka.NewAdmin(ctx, kafka.Config{Brokers: []string{e.brokers}, ClientID: "bench"})
-	if err != nil {
-		return err
-	}
-	defer a.Close()
-	for ctx.Err() == nil {
-		ends, err := a.CommittedEnds(ctx, topic)
-		if err != nil || ends[kafka.TopicPartition{Topic: topic}] >= offset {
+// awaitRows waits until a topic has a number of committed rows, each once. Its end offset does not
+// tell that, because it also counts open transactions and commit markers.
+func (e *env) awaitRows(ctx context.Context, topic string, rows int) error {
+	deadline := time.Now().Add(2 * time.Minute)
+	for {
+		err := e.exactly(ctx, topic, rows)
+		if err == nil || time.Now().After(deadline) || backoff.Sleep(ctx, time.Second) != nil {
 			return err
 		}
-		time.Sleep(50 * time.Millisecond)
 	}
-	return fmt.Errorf("the last transaction of %s is not committed: %w", topic, ctx.Err())
-}
-
-// settle waits until a row that is written now has come out: the connector streams.
-func settle(ctx context.Context, e *env, topic string, db *sql.DB, sh shape) error {
-	from, err := e.end(ctx, topic)
-	if err != nil {
-		return err
-	}
-	if _, err := db.ExecContext(ctx, sh.inserting(sh.values, 0, 1)); err != nil {
-		return err
-	}
-	_, err = e.watch(ctx, topic, from, 1)
-	return err
 }
 
 // end is the offset behind the last committed record of the topic; 0 where it is not there yet.
