@@ -254,7 +254,7 @@ vet-macos: ## checks that all programs compile for macOS
 	cd deploy/operator && go build -o /dev/null .
 
 .PHONY: bench
-bench: build-millrace venv node ## measures Millrace beside its peers, about an hour; updates docs/benchmarks.md
+bench: build-millrace venv node ## measures Millrace beside its peers, about 90 minutes; updates docs/benchmarks.md
 	internal/dev/bench/page
 
 .PHONY: bench-go
