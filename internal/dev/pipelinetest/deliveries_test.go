@@ -394,3 +394,39 @@ func TestCopiesBehindFunctionsAndSumsAsk(t *testing.T) {
 		expectRows(fmt.Sprint(c.after))
 	}
 }
+
+// A spreadsheet changes a file's encoding and rounds its long numbers. The edit for the encoding
+// must not let those numbers through.
+func TestEditKeepsRoundedNumbersOut(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	for name, complete := range map[string]string{"rows": "", "complete": "complete: newest,"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n, dir, target := startNode(t), t.TempDir(), postgresDatabase(t, "")
+			deliver := func(row string) {
+				check(t, os.WriteFile(dir+"/next", []byte("id;card;city\n"+row+"\n"), 0o600))
+				check(t, os.Rename(dir+"/next", dir+"/t.csv"))
+			}
+			apply := func(config string) {
+				n.apply(fmt.Sprintf(`{pipeline: p, targets: [{url: %q}], sources: [
+					{url: "file://%s/*.csv?file.minimum.age.ms=100", table: t, key: [id], %s config: {%s}}]}`,
+					target.url(), dir, complete, config))
+			}
+			const query = "SELECT card || ' ' || city FROM t"
+			deliver("1;4000123412341001;Bonn")
+			apply("")
+			n.wait("p")
+
+			deliver("1;4,00012E+15;K\xf6ln")
+			n.awaitStatus("p", "file.encoding")
+			apply("file.encoding: windows-1252")
+			n.awaitStatus("p", "lacks digits")
+			target.expect(t, query, "4000123412341001 Bonn")
+
+			deliver("1;4000123412341002;K\xf6ln")
+			n.wait("p")
+			target.expect(t, query, "4000123412341002 Köln")
+		})
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
@@ -25,6 +26,9 @@ type catalog struct {
 	topics topics
 	// renames belongs to the goroutine that calls admit.
 	renames renameFinders
+	// overwriting is true while the first load replaces the rows of an earlier connector, whose
+	// inferred types are unknown.
+	overwriting atomic.Bool
 
 	mu      sync.Mutex // guards: decoder, tables, ahead, trials
 	decoder *decoder

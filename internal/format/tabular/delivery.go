@@ -37,6 +37,8 @@ type delivery struct {
 	count       int
 	// onTrial is true during a reload that can correct types.
 	onTrial bool
+	// overwrites is true if the rows replace those of an earlier connector.
+	overwrites bool
 	// tableUses sums up how steps use the table.
 	tableUses Use
 }

@@ -62,7 +62,7 @@ func (in interpreter) excludeLists() {
 }
 
 func (in interpreter) interpretColumn(c *columnValues) error {
-	c.checkRounded()
+	c.checkRounded(in.overwrites)
 	c.cells = slices.DeleteFunc(c.cells, func(v cell) bool { return !c.takes(v) })
 	if at := slices.IndexFunc(c.cells, func(v cell) bool { return v.form.IsAmbiguous() }); at >= 0 && !c.becomesText() {
 		if err := in.choose(c, c.cells[at].form.Kind); err != nil {
@@ -265,7 +265,7 @@ func (all *deliveries) add(id string, ch *change, r *record.Record) {
 	d := &delivery{
 		options: all.options, id: id, file: string(file), separator: string(header(r, contract.SeparatorHeader)),
 		table: all.tables[id], byName: make(map[string]*columnValues, len(ch.fields)), first: r,
-		onTrial: all.trials[id] != nil, tableUses: all.usesOf(id),
+		onTrial: all.trials[id] != nil, overwrites: all.overwriting.Load(), tableUses: all.usesOf(id),
 	}
 	if d.table == nil {
 		d.table = &table{}

@@ -14,6 +14,8 @@ const (
 	waiting     = "waits: a record of public.t cannot become a row: "
 	filterOnV   = `table.step.columns=[{"columns":["v"],"required":["v"],"compared":{"v":"bigint"}}]`
 	germanFirst = "id;v\n1;3,50\n"
+	// afterEdit is the request that a connector gets if it replaces an earlier one.
+	afterEdit = `reload.requests=[{"id":1}]`
 )
 
 // Each file is a delivery of its own. want has only the rows.
@@ -73,6 +75,18 @@ var spellings = map[string]struct {
 		files: []string{"id,v\n1,1E+05\n2,1.23456789012E+11\n"}, want: "1|100000\n2|123456789012",
 	},
 	"a rounded new column": {files: []string{"id,v\n1,4.00012E+15\n"}, want: "1|4.00012E+15", note: "spreadsheet"},
+	"a rounded value would overwrite a copy": {
+		keys: []string{afterEdit}, files: []string{"id;v\n1;4,00012E+15\n"},
+		want: waiting + `file 0.csv, line 2: the value "4,00012E+15" of column v lacks…`,
+	},
+	"declared text overwrites a copy": {
+		keys:  []string{afterEdit, "table.columns.v=text"},
+		files: []string{"id;v\n1;4,00012E+15\n"}, want: "1|4,00012E+15",
+	},
+	"a rounded new column after the load": {
+		keys: []string{afterEdit}, files: []string{"id,w\n1,a\n", "id,w,v\n2,b,4.00012E+15\n"},
+		want: "1|a\n2|b|4.00012E+15", note: "spreadsheet",
+	},
 	"text under a step": {
 		keys: []string{filterOnV}, files: []string{"id,v\n1,5\n", "id,v\n2,five\n"},
 		want: "1|5\n" + waiting + `file 1.csv, line 2: the value "five" would change column v…`,

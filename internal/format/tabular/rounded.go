@@ -21,14 +21,17 @@ func (v cell) isRounded() bool {
 }
 
 // checkRounded refuses the rounded values in a column of integers, and notes those that stay text.
-func (c *columnValues) checkRounded() {
+// If the values overwrite a copy, it also refuses them in a new column, which may hold integers there.
+func (c *columnValues) checkRounded(overwrites bool) {
 	_, isInteger := integerBits[familyOf(c.typ)]
+	mayBeInteger := overwrites && c.typ == "" && !c.isText()
 	c.cells = slices.DeleteFunc(c.cells, func(v cell) bool {
 		if !v.isRounded() {
 			return false
 		}
-		if !isInteger {
-			c.rounded = c.rounded || !c.takes(v)
+		staysText := !c.takes(v)
+		if refused := isInteger || mayBeInteger && staysText; !refused {
+			c.rounded = c.rounded || staysText
 			return false
 		}
 		err := fmt.Errorf("%s of column %s lacks digits, as if a spreadsheet had rounded it; export the file again "+

@@ -197,6 +197,7 @@ func (t *task) Poll(ctx context.Context) (b *connectors.Batch, err error) {
 func (t *task) step(ctx context.Context) (*connectors.Batch, error) {
 	token, signalled, held := t.takeSignals()
 	loading := t.state.LoadingSinceMS > 0
+	t.overwriting.Store(loading && t.state.Again)
 	switch b := (&connectors.Batch{}); {
 	case !t.started:
 		t.started = true
