@@ -44,7 +44,9 @@ func (d *definition) columnUses() []tabular.Use {
 		own.tables = t.Tables
 		uses = append(uses, own.follow(t.allSteps(anySource))...)
 	}
-	return slices.DeleteFunc(uses, func(u tabular.Use) bool { return !u.All && len(u.Columns)+len(u.Edited) == 0 })
+	return slices.DeleteFunc(uses, func(u tabular.Use) bool {
+		return !u.All && !u.BuildsRow && len(u.Columns)+len(u.Edited) == 0
+	})
 }
 
 // useFinder follows the columns of sources through a chain of steps.
@@ -75,7 +77,8 @@ func (f *useFinder) follow(steps []Step) (uses []tabular.Use) {
 			f.opaque = true
 		}
 		if f.joined && len(uses) > count { // the columns may come from any table
-			uses = append(uses, tabular.Use{All: uses[count].All, Columns: uses[count].Columns, Edited: uses[count].Edited})
+			u := uses[count]
+			uses = append(uses, tabular.Use{All: u.All, Columns: u.Columns, Edited: u.Edited, BuildsRow: u.BuildsRow})
 		}
 		f.joined = f.joined || step.Keys[keyJoinTable] != ""
 	}
@@ -131,6 +134,7 @@ func (f *useFinder) expressionUse(tables, expression string) tabular.Use {
 		use.Edited = slices.Concat(m.MaskedColumns(), use.Columns)
 		slices.Sort(use.Edited)
 		use.Edited = slices.Compact(use.Edited)
+		use.BuildsRow = mapping.BuildsRow(expression)
 		// A mask has its own check of renames.
 		use.Required = slices.DeleteFunc(use.Required, func(name string) bool {
 			return slices.Contains(m.MaskedColumns(), name)

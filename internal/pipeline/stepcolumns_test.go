@@ -55,6 +55,22 @@ func TestEditedColumns(t *testing.T) {
 	}
 }
 
+func TestMappingsThatBuildRows(t *testing.T) {
+	t.Parallel()
+	for expression, want := range map[string]bool{
+		`{"id": row.id}`:                        true,
+		`row.a > 1 ? row : drop`:                false,
+		`row.a > 1 ? row : {"id": row.id}`:      true,
+		`row.change("a", "***").without(["b"])`: false,
+		`row.a > 1`:                             false,
+	} {
+		var finder useFinder
+		if got := finder.expressionUse("", expression).BuildsRow; got != want {
+			t.Errorf("%s: got %t, want %t", expression, got, want)
+		}
+	}
+}
+
 func TestSubsetsOfCopies(t *testing.T) {
 	t.Parallel()
 	const filter, mask = "{mapping: 'row.a == 5'}", `{mapping: 'row.change("a", null)'}`

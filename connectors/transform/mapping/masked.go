@@ -14,6 +14,18 @@ func (m *Mapping) MaskedColumns() []string {
 	return *m.masked
 }
 
+// BuildsRow reports whether a row mapping can return a new row, which lacks the columns that it
+// does not name.
+func BuildsRow(text string) bool {
+	e := parseText(text)
+	return e == nil || !allBranches(e, func(result ast.Expr) bool {
+		for isRowEdit(result.AsCall()) {
+			result = result.AsCall().Target()
+		}
+		return slices.Contains([]string{"row", "keep", "drop"}, result.AsIdent()) || result.Kind() == ast.LiteralKind
+	})
+}
+
 func maskedColumns(root ast.Expr) []string {
 	var masked, tested []string
 	ast.PreOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {

@@ -144,8 +144,13 @@ func TestErrorsHideMaskedValues(t *testing.T) {
 		"wrong type":    {keys: []string{"table.columns.v=date"}, files: []string{"id,v\n1,x731\n"}},
 		"becomes text":  {files: []string{"id,v\n1,5\n", "id,v\n2,x731\n"}},
 	}
+	steps := map[string]string{
+		"mask":     `{"columns":["v"],"edited":["v"]}`,
+		"new row":  `{"columns":["v"],"builds_row":true}`,
+		"function": `{"all":true}`,
+	}
 	for name, c := range cases {
-		for step, use := range map[string]string{"mask": `{"columns":["v"],"edited":["v"]}`, "function": `{"all":true}`} {
+		for step, use := range steps {
 			t.Run(name+"/"+step, func(t *testing.T) {
 				t.Parallel()
 				f := newFolder(t)

@@ -24,6 +24,8 @@ type Use struct {
 	Required []string `json:"required,omitempty"`
 	// Edited lists the columns that the step may mask or remove.
 	Edited []string `json:"edited,omitempty"`
+	// BuildsRow is true if the step may also remove the columns that it does not name.
+	BuildsRow bool `json:"builds_row,omitempty"`
 	// Compared has the ConstantType of the constants with which the step compares a column. A new column
 	// starts with that type.
 	Compared map[string]string `json:"compared,omitempty"`
@@ -78,6 +80,7 @@ func (o *options) usesOf(id string) Use {
 			sum.All, sum.Columns = sum.All || u.All, append(sum.Columns, u.Columns...)
 			sum.Required = append(sum.Required, u.Required...)
 			sum.Edited = append(sum.Edited, u.Edited...)
+			sum.BuildsRow = sum.BuildsRow || u.BuildsRow
 			maps.Copy(sum.Compared, u.Compared)
 		}
 	}
@@ -86,7 +89,7 @@ func (o *options) usesOf(id string) Use {
 
 // mayMask reports whether a step may hide the values of a column.
 func (u *Use) mayMask(column string) bool {
-	return u.All || slices.Contains(u.Edited, column)
+	return u.All || u.BuildsRow || slices.Contains(u.Edited, column)
 }
 
 // describeValue names a value in a message. The status and the log must not show a masked one.
