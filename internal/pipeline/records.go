@@ -181,7 +181,8 @@ func (c *change) forgottenTypes(source Member, planned []api.PipelineProblem) []
 	return []connectors.Finding{{
 		Code: connectors.CodeTypesInferred,
 		Message: "The source forgets its inferred types, and infers them again from the records that it reads now. " +
-			"Values that the earlier types refused can then overwrite the copy.",
+			"Values that the earlier types refused can then overwrite the copy. " +
+			"It waits at numbers that look rounded, such as 4.00012E+15.",
 		Fix: "To keep the present types, declare them under the source's columns.",
 	}}
 }

@@ -100,7 +100,9 @@ func (d *delivery) add(ch *change, r *record.Record) {
 	for i := range ch.fields {
 		v := &ch.fields[i]
 		c := d.column(i, v.name)
-		if !c.skipped && v.isSet() {
+		if d.mayOverwriteDigits(c, v) {
+			v.meaning = c.roundedRefusal(v)
+		} else if !c.skipped && v.isSet() {
 			d.addValue(c, v, r)
 		}
 	}

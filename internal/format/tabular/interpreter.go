@@ -19,6 +19,8 @@ type meaning struct {
 	text []byte
 	// err says why the value cannot be read. text then only suggests a type.
 	err error
+	// damaged is true if err also applies to a column of text.
+	damaged bool
 }
 
 var (
@@ -62,7 +64,7 @@ func (in interpreter) excludeLists() {
 }
 
 func (in interpreter) interpretColumn(c *columnValues) error {
-	c.checkRounded(in.overwrites)
+	c.checkRounded()
 	c.cells = slices.DeleteFunc(c.cells, func(v cell) bool { return !c.takes(v) })
 	if at := slices.IndexFunc(c.cells, func(v cell) bool { return v.form.IsAmbiguous() }); at >= 0 && !c.becomesText() {
 		if err := in.choose(c, c.cells[at].form.Kind); err != nil {

@@ -66,6 +66,10 @@ var spellings = map[string]struct {
 		files: []string{"id;v\n1;4000123412341001\n", "id;v\n1;4,00012E+15\n"},
 		want:  "1|4000123412341001\n" + waiting + `file 1.csv, line 2: the value "4,00012E+15" of column v lacks…`,
 	},
+	"a rounded integer beside text": {
+		files: []string{"id;v\n1;4000123412341001\n", "id;v\n2;unknown\n1;4,00012E+15\n"},
+		want:  "1|4000123412341001\n" + waiting + `file 1.csv, line 3: the value "4,00012E+15" of column v lacks…`,
+	},
 	"a rounded declared integer": {
 		keys: []string{"table.columns.v=bigint"}, files: []string{"id,v\n1,4.00012E+15\n"},
 		want: `refused: a record of public.t cannot become a row: file 0.csv, line 2: the value "4.00012E+15"…`,
@@ -78,6 +82,16 @@ var spellings = map[string]struct {
 	"a rounded value would overwrite a copy": {
 		keys: []string{afterEdit}, files: []string{"id;v\n1;4,00012E+15\n"},
 		want: waiting + `file 0.csv, line 2: the value "4,00012E+15" of column v lacks…`,
+	},
+	"a rounded value beside text would overwrite a copy": {
+		keys: []string{afterEdit}, files: []string{"id;v\n1;unknown\n2;4,00012E+15\n"}, want: waiting + "…",
+	},
+	"a rounded value after text would overwrite a copy": {
+		keys: []string{afterEdit, "batch.size=1"}, files: []string{"id;v\n1;unknown\n2;4,00012E+15\n"},
+		want: "1|unknown\n" + waiting + "…",
+	},
+	"a rounded value beside a decimal would overwrite a copy": {
+		keys: []string{afterEdit}, files: []string{"id;v\n1;12,5\n2;4,00012E+15\n"}, want: waiting + "…",
 	},
 	"declared text overwrites a copy": {
 		keys:  []string{afterEdit, "table.columns.v=text"},

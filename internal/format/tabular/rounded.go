@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+
+	"github.com/millrace/millrace/internal/format/notation"
 )
 
 // roundedExponentMin is the exponent from which spreadsheets save an integer as 1.23457E+11.
@@ -21,25 +23,36 @@ func (v cell) isRounded() bool {
 }
 
 // checkRounded refuses the rounded values in a column of integers, and notes those that stay text.
-// If the values overwrite a copy, it also refuses them in a new column, which may hold integers there.
-func (c *columnValues) checkRounded(overwrites bool) {
+func (c *columnValues) checkRounded() {
 	_, isInteger := integerBits[familyOf(c.typ)]
-	mayBeInteger := overwrites && c.typ == "" && !c.isText()
 	c.cells = slices.DeleteFunc(c.cells, func(v cell) bool {
 		if !v.isRounded() {
 			return false
 		}
-		staysText := !c.takes(v)
-		if refused := isInteger || mayBeInteger && staysText; !refused {
-			c.rounded = c.rounded || staysText
+		if !isInteger {
+			c.rounded = c.rounded || !c.takes(v)
 			return false
 		}
-		err := fmt.Errorf("%s of column %s lacks digits, as if a spreadsheet had rounded it; export the file again "+
-			"with all digits, or declare the type decimal or text under columns", describeValue(v.text(), c.masked), c.name)
-		if !c.declared {
-			err = &waitError{err}
-		}
-		v.meaning = &meaning{text: []byte("0"), err: err}
+		v.meaning = c.roundedRefusal(v.value)
 		return true
 	})
+}
+
+// mayOverwriteDigits reports whether a rounded value may replace an exact one, which an earlier
+// connector has written as an integer.
+func (d *delivery) mayOverwriteDigits(c *columnValues, v *value) bool {
+	if !d.overwrites || c.declared || v.column != nil || v.numericCell {
+		return false
+	}
+	return bytes.Contains(v.datum.B, []byte("E+")) && cell{v, notation.Examine(v.datum.B, c.given)}.isRounded()
+}
+
+// roundedRefusal returns the meaning of a rounded value that the column must not take.
+func (c *columnValues) roundedRefusal(v *value) *meaning {
+	err := fmt.Errorf("%s of column %s lacks digits, as if a spreadsheet had rounded it; export the file again "+
+		"with all digits, or declare the type decimal or text under columns", describeValue(v.text(), c.masked), c.name)
+	if !c.declared {
+		err = &waitError{err}
+	}
+	return &meaning{text: []byte("0"), err: err, damaged: true}
 }

@@ -221,7 +221,7 @@ func (t *table) row(fields []value, missing record.Datum) (record.Row, error) {
 // datum returns a value in the type of the slot's column.
 func (s slot) datum(c *record.Column, v *value) (record.Datum, error) {
 	read, d := v, cmp.Or(s.declared, &undeclared)
-	if v.meaning != nil && !keepsText(c.Family) {
+	if v.meaning != nil && (v.meaning.damaged || !keepsText(c.Family)) {
 		if v.meaning.err != nil {
 			return record.Datum{}, v.meaning.err
 		}
