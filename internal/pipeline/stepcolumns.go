@@ -131,10 +131,10 @@ func (f *useFinder) expressionUse(tables, expression string) tabular.Use {
 	}
 	if m, err := mapping.Compile(expression, sampleCostMax); err == nil && !m.IsFilter() {
 		f.edited, f.opaque = slices.Concat(f.edited, names), f.opaque || all
-		use.Edited = slices.Concat(m.MaskedColumns(), use.Columns)
+		use.Edited, use.BuildsRow = mapping.EditedColumns(expression)
+		use.Edited = append(use.Edited, use.Columns...)
 		slices.Sort(use.Edited)
 		use.Edited = slices.Compact(use.Edited)
-		use.BuildsRow = mapping.BuildsRow(expression)
 		// A mask has its own check of renames.
 		use.Required = slices.DeleteFunc(use.Required, func(name string) bool {
 			return slices.Contains(m.MaskedColumns(), name)

@@ -46,7 +46,9 @@ func TestEditedColumns(t *testing.T) {
 		`row.change("a", "***")`:                  "a",
 		`row.without(["b", "a"])`:                 "a b",
 		`has(row.a) ? row.change("a", "x") : row`: "a",
-		`row.a > 1`: "",
+		`row.with({"a": 0})`:                      "a",
+		`row.with({"b": 1}).without("a")`:         "a b",
+		`row.a > 1`:                               "",
 	} {
 		var finder useFinder
 		if got := strings.Join(finder.expressionUse("", expression).Edited, " "); got != want {

@@ -14,16 +14,21 @@ func (m *Mapping) MaskedColumns() []string {
 	return *m.masked
 }
 
-// BuildsRow reports whether a row mapping can return a new row, which lacks the columns that it
-// does not name.
-func BuildsRow(text string) bool {
+// EditedColumns returns the columns that a row mapping may set, change or remove by name. buildsRow
+// is true if it can return a new row, which may lack any column.
+func EditedColumns(text string) (names []string, buildsRow bool) {
 	e := parseText(text)
-	return e == nil || !allBranches(e, func(result ast.Expr) bool {
-		for isRowEdit(result.AsCall()) {
+	if e == nil {
+		return nil, true
+	}
+	var finder columnFinder
+	onlyEdits := allBranches(e, func(result ast.Expr) bool {
+		for isRowEdit(result.AsCall()) && finder.names(result.AsCall().Args()[0]) {
 			result = result.AsCall().Target()
 		}
 		return slices.Contains([]string{"row", "keep", "drop"}, result.AsIdent()) || result.Kind() == ast.LiteralKind
 	})
+	return finder.columns, !onlyEdits
 }
 
 func maskedColumns(root ast.Expr) []string {
