@@ -92,7 +92,7 @@ func (s *Service) presentColumns(ctx context.Context, spec api.PipelineSpec) (co
 		err := m.call(func(plugin *connectors.Plugin, resolved settings) error {
 			surveyor, ok := plugin.NewSource().(connectors.Surveyor)
 			if !ok {
-				return fmt.Errorf("the connector cannot list its tables, which on_new: %s needs", onNewHold)
+				return fmt.Errorf("the source cannot list its tables, which on_new: %s needs", onNewHold)
 			}
 			survey, err := surveyor.Survey(ctx, resolved)
 			if err != nil {

@@ -134,7 +134,7 @@ func (a *address) checkParts() error {
 	case a.Host == "" && !a.Scheme.Local && !a.endpoint.OptionalHost:
 		return errHost
 	case strings.HasPrefix(a.Host, "/") && !a.endpoint.Sockets:
-		return errors.New("the connector cannot use a socket; name a host, such as 127.0.0.1")
+		return errors.New("this kind of URL cannot name a socket; name a host, such as 127.0.0.1")
 	case a.endpoint.NeedsDatabase && a.Path == "":
 		return fmt.Errorf("the URL needs a database, as in %s://user@host/shop", a.Scheme.Name)
 	}

@@ -225,7 +225,7 @@ func (p *planner) survey(ctx context.Context, m Member, plugin *connectors.Plugi
 	surveyor, ok := plugin.NewSource().(connectors.Surveyor)
 	if !ok {
 		p.add(api.SeverityWarning, m.Part, connectors.Finding{
-			Code: connectors.CodeCheckFailed, Message: "The connector cannot list its tables in advance.",
+			Code: connectors.CodeCheckFailed, Message: "The source cannot list its tables in advance.",
 		})
 		return nil
 	}

@@ -120,7 +120,7 @@ func (o observation) sync(token int64, arrival control.Arrival) *api.PipelineSyn
 	showsGap := func(m Member) bool { return slices.ContainsFunc(o.reports[m.Name].Problems, isPendingRepair) }
 	switch pending := arrival.Pending; {
 	case pending == control.Start:
-		out.Waiting = "the connectors to start"
+		out.Waiting = "the tasks to start"
 	case len(o.replays()) > 0:
 		out.Waiting = "the replay for " + o.replays()[0].Target
 	case pending == control.WrongCopies || slices.ContainsFunc(o.With(api.RoleSource), showsGap):
@@ -202,7 +202,7 @@ func (o observation) obstacle(tables []api.PipelineTable) (cause string, final b
 		}
 	}
 	if cause == "" && !o.allRun() {
-		cause = "its connectors do not start; see millrace cluster status"
+		cause = "its tasks do not start; see millrace cluster status"
 	}
 	return cause, false
 }
