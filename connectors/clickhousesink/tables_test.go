@@ -13,7 +13,6 @@ import (
 )
 
 func TestTableCases(t *testing.T) {
-	testkit.Slow(t)
 	kitchens(t, func(t *testing.T, k kitchen) {
 		skip := map[string]string{}
 		if k.version < 2109 {
@@ -21,6 +20,7 @@ func TestTableCases(t *testing.T) {
 			skip["replaced_with_index"] = "this server has no indexes"
 		}
 		connectortest.Tables{
+			Slow: testkit.Slow,
 			Skip: skip, Crashes: true,
 			Open: func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
 				var more []string

@@ -27,6 +27,9 @@ func (s Tables) RunEvents(t *testing.T) {
 				if reason := s.Skip[c.name]; reason != "" {
 					t.Skip(reason)
 				}
+				if s.Slow != nil && (crashes || !strings.HasPrefix(c.name, "guard")) {
+					s.Slow(t)
+				}
 				r := &eventRun{
 					Tables: s, t: t, prefix: fmt.Sprintf("%s_%t_", c.name, crashes), crashes: crashes, clock: time.Now(),
 					config: map[string]string{

@@ -37,6 +37,9 @@ type Tables struct {
 	RekeysHistory bool
 	// Keyless is set if the sink mirrors tables without a key.
 	Keyless bool
+	// Slow, if set, is called before each case and may skip it. The cases against mass deletion
+	// always run once, without crashes.
+	Slow func(testing.TB)
 }
 
 // Run runs the cases one after the other.
@@ -48,6 +51,9 @@ func (s Tables) Run(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			if reason := s.Skip[c.name]; reason != "" {
 				t.Skip(reason)
+			}
+			if s.Slow != nil {
+				s.Slow(t)
 			}
 			s.run(t, c, false)
 			if c.fault == "" && c.rows[len(c.rows)-1].evolution == "" {

@@ -16,7 +16,6 @@ import (
 )
 
 func TestTableCases(t *testing.T) {
-	testkit.Slow(t)
 	s := testkit.Search(t, "opensearch")
 	prefix := s.Prefix(t)
 	for _, together := range []string{"false", "true"} { // the server would guess a signed type
@@ -25,6 +24,7 @@ func TestTableCases(t *testing.T) {
 	}
 	const noSchema = "the server creates indexes and fields"
 	connectortest.Tables{
+		Slow: testkit.Slow,
 		Open: func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
 			k := &task{}
 			tc.Tasks = 1 // with several, a dropped field stays in the mapping

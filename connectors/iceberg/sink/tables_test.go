@@ -20,7 +20,6 @@ import (
 
 // The library reads the tables here, since a process of DuckDB for each case would take too long.
 func TestTableCases(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	t.Run("rest", func(t *testing.T) {
 		props := map[string]string{"uri": icetest.NewREST(t).URL}
@@ -44,6 +43,7 @@ func testTableCases(t *testing.T, format string, props map[string]string) {
 	}
 	defer reader.Close()
 	connectortest.Tables{
+		Slow: testkit.Slow,
 		Open: func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
 			k := &task{}
 			maps.Copy(tc.Config, config)
