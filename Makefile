@@ -84,14 +84,14 @@ test: ## unit tests, simulation, and the system tests of the main job; needs onl
 	  internal/dev/testkit/lanes ./... | $(CACHE)/report -times $(TIMES) -passed $(PASSED) -slowest 5
 	@echo 'Passed: the unit tests, the simulation, and the system tests of the main job.'
 	@echo 'Left out: the skipped tests above, the other system tests, the race detector, Iceberg, the operator and other SDKs.'
-	@echo 'To run those: make install-test-tools test-integration'
+	@echo 'To run those: make install-test-tools test-integration; the slow tests: make test-slow'
 
 .PHONY: install-test-tools
 install-test-tools: ## installs the programs for lint and test-integration, as root on Debian; EXTRA='docker release' adds more
 	.ci/install $(EXTRA)
 
 .PHONY: test-integration
-test-integration: prepare ## the race detector, and all tests that make test has not passed on this working tree; a missing server fails
+test-integration: prepare ## the race detector, and the tests that make test has not passed, except slow ones; a missing server fails
 	PASSED=$(PASSED) $(SERVERS) run $(MAKE) --no-print-directory test-go WITH='$(SUITES)'
 
 .PHONY: test-all test-slow

@@ -41,7 +41,7 @@ func TestFunctionsAndEvents(t *testing.T) {
 	} {
 		t.Run(c[0], func(t *testing.T) {
 			if i > 0 && os.Getenv(testkit.Incumbents) == "" {
-				t.Skip("SKIP: make test-all runs this case")
+				t.Skip("SKIP: make test-slow runs this case")
 			}
 			source := sourceServer(t, c[0])(t)
 			runShop(t, source, newTarget(t, c[1], source), c[2], c[3])

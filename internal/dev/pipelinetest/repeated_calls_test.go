@@ -64,7 +64,7 @@ func TestRepeatedCalls(t *testing.T) {
 	})
 	t.Run("SIGKILL", func(t *testing.T) {
 		if os.Getenv(testkit.Incumbents) == "" {
-			t.Skip("SKIP: make test-all runs this case")
+			t.Skip("SKIP: make test-slow runs this case")
 		}
 		endNodeInBacklog(t, program, 1200, 160, node.Kill)
 	})

@@ -98,11 +98,11 @@ func Kafka(t testing.TB) string {
 // Without it they compare with the stored answers, which takes a fraction of the time.
 const Incumbents = "MILLRACE_INCUMBENTS"
 
-// Slow skips a test that only make test-all has the time for.
+// Slow skips a test that takes too long for CI. make test-slow and make test-all run it.
 func Slow(t testing.TB) {
 	t.Helper()
 	if os.Getenv(Incumbents) == "" {
-		t.Skip("SKIP: make test-all runs this test")
+		t.Skip("SKIP: make test-slow runs this test")
 	}
 }
 
