@@ -63,7 +63,7 @@ if path.endswith(".avro"):
             print(n, type(rows[0][n]).__name__, rows[0][n])
 else:
     import duckdb
-    duckdb.sql("SET TimeZone='UTC'")
+    duckdb.sql("SET TimeZone='UTC'; SET enable_progress_bar = false")
     q = duckdb.sql(f"SELECT * FROM '{path}'")
     row = q.limit(1).fetchall()[0]
     for n, t, v in zip(q.columns, q.types, row):

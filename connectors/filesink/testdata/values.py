@@ -25,7 +25,7 @@ def rows():
     elif path.endswith(".parquet"):
         import duckdb
 
-        duckdb.sql("SET TimeZone='UTC'")
+        duckdb.sql("SET TimeZone='UTC'; SET enable_progress_bar = false")
         yield from duckdb.execute("SELECT * FROM read_parquet(?, file_row_number=true) ORDER BY file_row_number", [path]).fetchall()
     elif path.endswith(".csv"):
         with open(path, encoding="utf-8", newline="") as f:

@@ -20,6 +20,7 @@ const duckIceberg = `import glob, os, sys
 sys.path.insert(0, sys.prefix + "/lake")
 import duckdb, duckdb_extension_avro, duckdb_extension_iceberg
 c = duckdb.connect(config={"autoinstall_known_extensions": "false", "autoload_known_extensions": "false"})
+c.execute("SET enable_progress_bar = false")
 for package in (duckdb_extension_avro, duckdb_extension_iceberg):
     c.execute(f"LOAD '{glob.glob(os.path.dirname(package.__file__) + '/extensions/*/*.duckdb_extension')[0]}'")
 for row in sorted(c.execute(sys.argv[1]).fetchall()):

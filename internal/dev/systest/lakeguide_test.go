@@ -87,6 +87,7 @@ func TestGuideMongoDBToParquet(t *testing.T) {
 		}
 		sql := strings.ReplaceAll(query, "s3://lake/raw", dir+"/raw")
 		out, err := exec.CommandContext(ctx, python, "-c", `import duckdb, sys
+duckdb.sql("SET enable_progress_bar = false")
 rows, changes = duckdb.sql("SELECT count(*), count(DISTINCT (_id, __offset)) FROM read_parquet('" + sys.argv[2] + "/raw/**/*.parquet', union_by_name=true)").fetchall()[0]
 assert rows == changes, f"{rows} rows of {changes} changes"
 for r in duckdb.sql("SELECT _id, email, total, paid, lines FROM (" + sys.argv[1] + ") ORDER BY _id").fetchall():

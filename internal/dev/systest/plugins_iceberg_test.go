@@ -139,6 +139,7 @@ const readIcebergIDs = `import glob, sys
 sys.path.insert(0, sys.prefix + "/lake")  # make venv has a DuckDB there with packaged extensions
 import duckdb
 c = duckdb.connect(config={"autoinstall_known_extensions": "false", "autoload_known_extensions": "false"})
+c.execute("SET enable_progress_bar = false")
 for name in ("avro", "iceberg"):
     c.execute("LOAD '%s'" % glob.glob(f"{sys.prefix}/lake/*/extensions/*/{name}.duckdb_extension")[0])
 print(*(id for (id,) in c.execute(f"SELECT id FROM iceberg_scan('{sys.argv[1]}') ORDER BY id").fetchall()))`
