@@ -26,6 +26,39 @@ func TestCasesWithStamps(t *testing.T) {
 	cases.RunEvents(t)
 }
 
+// ownTarget reports each table as one that the sink has created.
+type ownTarget struct{ *memoryTarget }
+
+func (o ownTarget) Inspect(ctx context.Context, table string) (Copy, error) {
+	found, err := o.memoryTarget.Inspect(ctx, table)
+	found.Own = found.Exists
+	return found, err
+}
+
+func (o ownTarget) ReadTableMarks(context.Context, []string) (map[string]int64, error) {
+	marks := map[string]int64{}
+	for table := range o.Tables {
+		marks[table] = 1
+	}
+	return marks, nil
+}
+
+// A pipeline's task checks its target at each start. An interrupted event must not look like damage.
+func TestCasesWithCheckAtEachStart(t *testing.T) {
+	db := &memoryTarget{Tables: map[string]*memoryTable{}}
+	cases, written := casesOn(db), map[string]int64{}
+	cases.Drop = nil // the check would report the damage before the step that these cases test
+	cases.Open = func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
+		f := New(tc, ownTarget{db}, Options{Format: "${table}", Evolves: true})
+		db.shape = f.Shape
+		if err := f.ConfirmTarget(t.Context(), true); err != nil {
+			t.Fatal(err)
+		}
+		return &stampSink{db: db, written: written, Follower: f}
+	}
+	cases.RunEvents(t)
+}
+
 func TestCasesWithSideTables(t *testing.T) {
 	db, offsets := &memoryTarget{Tables: map[string]*memoryTable{}}, map[connectors.TopicPartition]int64{}
 	cases := casesOn(db)

@@ -96,7 +96,8 @@ func (e *event) findOwner(ctx context.Context) error {
 // mustBeOwn reports whether the state's table must exist with Copy.Own, and is not known to be lost.
 func (s *State) mustBeOwn() bool {
 	flawed := s.Flaw != nil && !s.Heals
-	return s.Own && s.Complete && !flawed
+	moving := s.Naming.YieldTo != "" // an interrupted swap may have renamed the table
+	return s.Own && s.Complete && !flawed && !moving
 }
 
 // ownEvery is the shortest time between two checks of CheckOwnTables.

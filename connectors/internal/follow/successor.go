@@ -102,6 +102,9 @@ func (e successor) vacate(ctx context.Context) error {
 // takeOver sets the predecessor's rows aside, and returns the table that has them.
 func (e successor) takeOver(ctx context.Context, old *State, table Copy, aside string) (string, error) {
 	f, s := e.f, e.s
+	if old.Naming.YieldTo == "" {
+		old.Own = false // after a crash, the table may be aside already, and must not count as lost
+	}
 	used, err := e.hasDependents(ctx, e.table)
 	if err == nil {
 		err = f.save(ctx, old)
