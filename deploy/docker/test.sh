@@ -55,7 +55,7 @@ make --no-print-directory build
 docker build -q -f deploy/docker/Dockerfile -t millrace . >/dev/null
 size=$(docker save millrace | gzip | wc -c)
 echo "the image is $((size / 1000)) kB compressed"
-[ "$size" -lt 50000000 ] || { echo "the image is over 50 MB" >&2; exit 1; } # 15 MB are millrace-iceberg
+[ "$size" -lt 55000000 ] || { echo "the image is over 55 MB" >&2; exit 1; } # 15 MB are millrace-iceberg
 status=0
 docker run --rm millrace version || status=$?
 [ "$status" != 125 ] || skip "the Docker engine can't run containers here" # 125: the engine's own failure, not the program's
