@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // result is one system's figures for one table in one round. Rates are rows a second, times milliseconds, sizes bytes.
@@ -65,7 +64,7 @@ func rates(ctx context.Context, e *env, start func(context.Context) (*system, er
 	if _, err := db.ExecContext(ctx, sh.inserting(sh.values, 0, 1)); err != nil {
 		return r, err
 	}
-	if err := e.awaitRows(ctx, topic, have+1); err != nil {
+	if err := e.committed(ctx, topic, have+1); err != nil {
 		return r, err
 	}
 	if err := s.call(ctx, "PUT", "/connectors/"+prefix+"/stop", nil, 204); err != nil {
@@ -90,22 +89,13 @@ func rates(ctx context.Context, e *env, start func(context.Context) (*system, er
 		return r, err
 	}
 	r.CPUPerRow = float64(cpu.Microseconds()) / float64(have+sh.rows+1)
-	if err := e.awaitRows(ctx, topic, have+sh.rows+1); err != nil {
+	if err := e.committed(ctx, topic, have+sh.rows+1); err != nil {
 		return r, err
 	}
-	return r, s.call(ctx, "DELETE", "/connectors/"+prefix, nil, 204)
-}
-
-// awaitRows waits until a topic has a number of committed rows, each once. Its end offset does not
-// tell that, because it also counts open transactions and commit markers.
-func (e *env) awaitRows(ctx context.Context, topic string, rows int) error {
-	deadline := time.Now().Add(2 * time.Minute)
-	for {
-		err := e.exactly(ctx, topic, rows)
-		if err == nil || time.Now().After(deadline) || backoff.Sleep(ctx, time.Second) != nil {
-			return err
-		}
+	if err := s.call(ctx, "DELETE", "/connectors/"+prefix, nil, 204); err != nil {
+		return r, err
 	}
+	return r, e.exactly(ctx, topic, have+sh.rows+1)
 }
 
 // end is the offset behind the last committed record of the topic; 0 where it is not there yet.
