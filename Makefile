@@ -20,11 +20,12 @@ else
 export MILLRACE_CACHE := $(CACHE)
 endif
 # Without its tracing pages gRPC brings no templates, which would keep every method of the program in the binary.
-# Without debugging information, the many programs that tests build link faster.
-export GOFLAGS += -tags=grpcnotrace -trimpath -ldflags=-w
+# Without debugging information, packages compile and the many programs of the tests link faster.
+export GOFLAGS += -tags=grpcnotrace -trimpath -ldflags=-w -gcflags=all=-dwarf=false
 # Two libraries take an eighth of a cold build: Redis's client with its thousands of methods, and the generated parser
 # of MySQL's DDL. Less optimization saves about half of that. Releases are fully optimized.
-QUICK_BUILD := -gcflags=github.com/redis/go-redis/v9=-l -gcflags=github.com/pingcap/tidb/pkg/parser=-N
+QUICK_BUILD := '-gcflags=github.com/redis/go-redis/v9=-dwarf=false -l' \
+  '-gcflags=github.com/pingcap/tidb/pkg/parser=-dwarf=false -N'
 export GOFLAGS += $(QUICK_BUILD)
 # One way to build for all targets: what vet has compiled is there for the program, that of the system tests, and the soak. Only the race detector wants cgo.
 export CGO_ENABLED := 0
