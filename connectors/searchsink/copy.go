@@ -60,6 +60,7 @@ func (t *task) createLike(
 		mappings["dynamic_templates"] = memberTemplates
 	}
 	_ = json.Unmarshal(d.Mappings["_meta"], &meta) // a user's index may have none
+	delete(meta, metaRebuild)
 	meta["millrace"], mappings["_meta"], mappings["properties"] = t.tc.Connector, meta, fields
 	err := t.request(ctx, http.MethodPut, pathOf(name), object{"settings": settings, "mappings": mappings}, nil)
 	if err != nil {
@@ -90,59 +91,6 @@ func (t *task) removeAliases(ctx context.Context, name string) error {
 	if len(actions) == 0 {
 		return err
 	}
-	return t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
-}
-
-// rebuild copies an own index into a new one with x.fields, because no mapping can lose a field or
-// change its type. One request then makes name an alias of the new index, and deletes the old one.
-func (t *task) rebuild(ctx context.Context, x *index, name string, change func(source)) error {
-	next := name + "__millrace1"
-	if next == x.concrete[0] {
-		next = name + "__millrace2"
-	}
-	if err := t.discardCopy(ctx, next, x.concrete[0]); err != nil {
-		return err
-	}
-	old, err := t.designOf(ctx, x.concrete[0])
-	if err != nil {
-		return err
-	}
-	if err := t.createLike(ctx, next, old, x.fields, nil, func() error {
-		return t.edit(ctx, x, next, func(doc source) bool { change(doc); return true })
-	}); err != nil {
-		return err
-	}
-	actions := []object{{"remove_index": object{"index": x.concrete[0]}}, {"add": object{"index": next, "alias": name}}}
-	for alias, settings := range old.Aliases {
-		add := object{"index": next, "alias": alias}
-		for key, value := range settings {
-			add[key] = value
-		}
-		if alias != x.name {
-			actions = append(actions, object{"add": add})
-		}
-	}
-	return t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
-}
-
-// discardCopy deletes the index that an interrupted rebuild has left, but only while the original
-// exists. The last request of that rebuild may still wait in the server's queue, and makes the copy
-// the only index.
-func (t *task) discardCopy(ctx context.Context, name, original string) error {
-	left, err := t.readIndex(ctx, name)
-	if err != nil || len(left.concrete) == 0 {
-		return err
-	}
-	aliased := left.concrete[0]
-	if aliased == name {
-		// The server applies both actions or none, and refuses an alias for a missing index.
-		actions := []object{{"remove_index": object{"index": name}}, {"add": object{"index": original, "alias": name}}}
-		if err := t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil); err != nil {
-			return connectors.Retriable(fmt.Errorf("delete the unfinished copy %s of index %s: %w", name, original, err))
-		}
-		aliased = original
-	}
-	actions := []object{{"remove": object{"index": aliased, "alias": name}}}
 	return t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
 }
 

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/dev/testkit"
@@ -81,32 +80,4 @@ func TestMoveRows(t *testing.T) {
 	}
 	mustPut(t, k, row(4, tab, 2, "later"))
 	checkContents(t, s, prefix+"x", map[string]string{"1": `{"id":null,"v":"moved"}`, "2": `{"id":2,"v":"later"}`})
-}
-
-// A rebuild removes the remains of an interrupted one, but never the only index.
-func TestRebuildAfterInterruption(t *testing.T) {
-	both(t, func(t *testing.T, s testkit.SearchServer) {
-		prefix, ctx := s.Prefix(t), t.Context()
-		name := prefix + "x"
-		k, tab := open(t, s, prefix, "schema.evolution", "evolve"), table("x", "id int")
-		if err := k.Ensure(ctx, name, &record.ChangeEvent{Table: tab}); err != nil {
-			t.Fatal(err)
-		}
-		mustPut(t, k, at(0, record.OpCreate, tab, record.Int(1)))
-		for _, remains := range []string{name + "__millrace1", name + "__millrace1/_alias/" + name + "__millrace2"} {
-			mustCall(t, s, http.MethodPut, "/"+remains, "")
-			before, err := k.readIndex(ctx, name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := k.rebuild(ctx, before, name, func(source) {}); err != nil {
-				t.Fatalf("with the remains %s: %v", remains, err)
-			}
-			// This attempt has read the index before the server applied the swap.
-			if err := k.rebuild(ctx, before, name, func(source) {}); !connectors.IsRetriable(err) {
-				t.Errorf("a rebuild of a replaced index: got %v, want a retriable error", err)
-			}
-			checkContents(t, s, name, map[string]string{"1": `{"id":1}`})
-		}
-	})
 }

@@ -29,6 +29,8 @@ type index struct {
 	hasOwn bool
 	// hasTemplates is true if a mapping has dynamic templates.
 	hasTemplates bool
+	// rebuildID is the id of the rebuild that has filled the index completely, or "".
+	rebuildID string
 }
 
 func pathOf(index string) string { return "/" + url.PathEscape(index) }
@@ -77,6 +79,7 @@ func (c *client) readIndex(ctx context.Context, name string) (*index, error) {
 		x.concrete, x.own = append(x.concrete, concrete), len(got) == 1 && m.Mappings.Meta["millrace"] != nil
 		x.hasOwn = x.hasOwn || m.Mappings.Meta["millrace"] != nil
 		x.hasTemplates = x.hasTemplates || len(m.Mappings.Templates) > 0
+		x.rebuildID, _ = m.Mappings.Meta[metaRebuild].(string)
 		maps.Copy(x.fields, m.Mappings.Properties)
 	}
 	return x, except(err, notFound)
