@@ -322,19 +322,19 @@ func (c *catalog) identify(t *table, id string, next int64) {
 
 // isLoadedResult reports whether a result of a join or sum counts as a row of its table's load.
 // A first load updates a sum many times, so only the insert counts. A reload repeats each result
-// as an update.
+// as an update. A join that requires a part inserts results while the part loads, which can be
+// after the end of the root's load.
 func isLoadedResult(t *table, m *kafka.Fetched, r *record.Record) bool {
-	inLoad := m.Offset >= t.Begun && (t.Begun > t.Ended || m.Offset < t.Ended)
-	if !inLoad {
+	origin := tableevent.OriginOf(m.Headers)
+	if origin == tableevent.OriginLog || m.Offset < t.Begun {
 		return false
 	}
-	origin := tableevent.OriginOf(m.Headers)
 	if e, ok := r.Value.(*record.ChangeEvent); ok {
 		if e.Op == record.OpDelete || e.Op == record.OpUpdate && origin == tableevent.OriginLoad {
 			return false
 		}
 	}
-	return origin != tableevent.OriginLog
+	return origin == tableevent.OriginLoad || t.Begun > t.Ended || m.Offset < t.Ended
 }
 
 // count adds records that the target has taken to the counters of their tables. from has the message of each.

@@ -60,8 +60,12 @@ func (j *joiner) noteOld(key string, root change.Row, find func(*part, change.Ro
 
 // oldMatches returns a part's columns for some values, before an edit of the part. It skips the
 // values whose roots are marked already.
+//
+// The first load of a required part also needs the values without a match. Their roots get their
+// first result, which is an insert.
 func (j *joiner) oldMatches(p *part, values []string) map[string]match {
-	if !j.keepsOld() {
+	addsResults := p.Required && j.origin == tableevent.OriginLoad
+	if !j.keepsOld() && !addsResults {
 		return nil
 	}
 	matches := map[string]match{}
@@ -70,7 +74,7 @@ func (j *joiner) oldMatches(p *part, values []string) map[string]match {
 			if !slices.ContainsFunc(keys, j.isUnmarked) {
 				continue
 			}
-			if rows, err := p.matches(value); err == nil {
+			if rows, err := p.matches(value); err == nil && (j.keepsOld() || len(rows) == 0) {
 				matches[value] = match{p.fields(rows), len(rows) > 0}
 			}
 			break

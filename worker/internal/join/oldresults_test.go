@@ -32,6 +32,45 @@ func TestOldResults(t *testing.T) {
 	})
 }
 
+// The root's load ends before that of its part begins.
+func TestLoadOfRequiredPartInserts(t *testing.T) {
+	t.Parallel()
+	for required, want := range map[bool]string{true: "insert update", false: "insert update update"} {
+		part := Part{
+			Name: "p", Table: regexp.MustCompile("parts"), RootOn: []string{"n"}, On: []string{"n"}, List: true,
+			Required: required,
+		}
+		s, tx := &stream{t: t}, &step{state: map[string][]byte{}}
+		tx.open = func(runner.Deps, Transaction) (pipe.Operator, error) {
+			d := runner.Deps{Logger: slog.New(slog.DiscardHandler), Progress: &runner.Progress{}}
+			return New(d, tx, regexp.MustCompile("orders"), []Part{part})
+		}
+		for id, name := range []string{"orders", "parts", "parts"} {
+			s.process(tx, &kafka.Fetched{
+				Offset: int64(id), Value: fmt.Appendf(nil, `{"type":"INSERT","database":"d","table":%q,"pkNames":["id"],`+
+					`"mysqlType":{"id":"int","n":"int"},"data":[{"id":"%d","n":"7"}]}`, name, id),
+				Headers: []kafka.Header{
+					{Key: tableevent.SnapshotHeader, Value: []byte("true")},
+					tableevent.Label{Topic: "d." + name, Table: "d." + name}.Header(),
+				},
+			})
+			s.must(tx.operator.Flush(t.Context()))
+		}
+		codec, _ := change.NewCodec(convert.Config{})
+		var ops []string
+		for _, m := range tx.out {
+			decoded, err := codec.Decode(&kafka.Fetched{Value: m.Value, Headers: m.Headers})
+			s.must(err)
+			if len(decoded.Changes) > 0 && decoded.Changes[0].Table.Name == "orders" {
+				ops = append(ops, fmt.Sprint(decoded.Changes[0].Op))
+			}
+		}
+		if got := strings.Join(ops, " "); got != want {
+			t.Errorf("with Required %t, the results are %q, want %q", required, got, want)
+		}
+	}
+}
+
 // checkOldResults compares the transaction, context, operation and old row of a table's results.
 func checkOldResults(t *testing.T, table, want string, open func(runner.Deps, Transaction) (pipe.Operator, error)) {
 	s, tx := &stream{t: t}, &step{state: map[string][]byte{}}
