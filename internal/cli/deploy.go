@@ -483,7 +483,7 @@ func functionLogsCommand(c *client) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "logs NAME", Short: "Show the last log lines of a function's instances, of all nodes", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p := logPrinter{c: c, cmd: cmd, seen: map[string]int64{}, ask: c.api().FunctionLogs}
+			p := logPrinter{c: c, cmd: cmd, seen: map[logID]int64{}, ask: c.api().FunctionLogs}
 			return p.run(cmd.Context(), args[0], follow)
 		},
 	}

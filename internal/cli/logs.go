@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,7 +28,7 @@ func logsCommand(c *client) *cobra.Command {
 		Use: "logs NAME", Short: "Show a connector's latest log lines from all nodes", Args: cobra.ExactArgs(1),
 		Long: "Show a connector's latest log lines from all nodes. Each node keeps a few hundred lines in\nmemory since its start. For more detail, lower the log level:\nmillrace loggers set worker.NAME DEBUG --cluster.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p := logPrinter{c: c, cmd: cmd, seen: map[string]int64{}, ask: c.api().Logs}
+			p := logPrinter{c: c, cmd: cmd, seen: map[logID]int64{}, ask: c.api().Logs}
 			if cmd.Flags().Changed("task") {
 				p.task = &task
 			}
@@ -38,14 +40,42 @@ func logsCommand(c *client) *cobra.Command {
 	return cmd
 }
 
+func pipelineLogsCommand(c *client) *cobra.Command {
+	var follow bool
+	cmd := &cobra.Command{
+		Use: "logs NAME", Short: "Show the latest log lines of a pipeline's sources, steps and targets",
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			p := logPrinter{c: c, cmd: cmd, seen: map[logID]int64{}, ask: c.api().Logs, isPipeline: true}
+			return p.run(cmd.Context(), args[0], follow)
+		},
+	}
+	cmd.Flags().BoolVarP(&follow, "follow", "F", false, "Follow new lines until interrupted.")
+	return cmd
+}
+
+// logID identifies the log that one node keeps for a connector or function.
+type logID struct{ node, name string }
+
+// logLine is a line with its origin.
+type logLine struct {
+	api.LogLine
+	// Part and Role name the source, step or target of a pipeline. Otherwise they are empty.
+	Part string `json:"part,omitempty"`
+	Role string `json:"role,omitempty"`
+	log  logID
+}
+
 // logPrinter prints each line once.
 type logPrinter struct {
 	c    *client
 	cmd  *cobra.Command
 	task *int32
 	ask  func(ctx context.Context, name string) (*api.Logs, error)
-	// seen is the last line that was printed of each node.
-	seen map[string]int64
+	// isPipeline means that the name is a pipeline's, and ask gets the names of its connectors.
+	isPipeline bool
+	// seen is the last line that was printed of each log.
+	seen map[logID]int64
 	// away are nodes that the user knows to be missing; waiting: the user knows that there is no answer.
 	away    string
 	waiting bool
@@ -82,23 +112,51 @@ func (p *logPrinter) run(ctx context.Context, name string, follow bool) error {
 	}
 }
 
+// fetch returns the lines in the order of their times, and the nodes that have not answered.
+func (p *logPrinter) fetch(ctx context.Context, name string) (all []logLine, unreachable []string, err error) {
+	members := []api.PipelineConnector{{Name: name}}
+	if p.isPipeline {
+		pipeline, err := p.c.api().Pipeline(ctx, name)
+		if err != nil {
+			return nil, nil, err
+		}
+		members = pipeline.Connectors
+	}
+	for _, m := range members {
+		logs, err := p.ask(ctx, m.Name)
+		if err != nil && p.isPipeline && fault.KindOf(err) == fault.NotFound { // a change has just replaced it
+			continue
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, l := range logs.Lines {
+			all = append(all, logLine{LogLine: l, Part: m.Part, Role: m.Role, log: logID{l.Node, m.Name}})
+		}
+		unreachable = append(unreachable, logs.Unreachable...)
+	}
+	slices.SortStableFunc(all, func(a, b logLine) int { return cmp.Compare(a.AtUnixMS, b.AtUnixMS) })
+	slices.Sort(unreachable)
+	return all, slices.Compact(unreachable), nil
+}
+
 func (p *logPrinter) print(ctx context.Context, name string) error {
-	logs, err := p.ask(ctx, name)
+	all, unreachable, err := p.fetch(ctx, name)
 	if err != nil {
 		return err
 	}
-	if away := strings.Join(logs.Unreachable, ", "); away != p.away {
+	if away := strings.Join(unreachable, ", "); away != p.away {
 		if away != "" {
 			say(p.cmd.ErrOrStderr(), "some nodes do not answer, so their lines are missing: %s\n", away)
 		}
 		p.away = away
 	}
 	seen := maps.Clone(p.seen) // lines come in the order of their times, which is not quite that of their numbers
-	for _, l := range logs.Lines {
-		if l.Seq <= seen[l.Node] || p.task != nil && (l.Task == nil || *l.Task != *p.task) {
+	for _, l := range all {
+		if l.Seq <= seen[l.log] || p.task != nil && (l.Task == nil || *l.Task != *p.task) {
 			continue
 		}
-		p.seen[l.Node] = max(p.seen[l.Node], l.Seq)
+		p.seen[l.log] = max(p.seen[l.log], l.Seq)
 		if err := p.line(l); err != nil {
 			return err
 		}
@@ -106,17 +164,22 @@ func (p *logPrinter) print(ctx context.Context, name string) error {
 	return nil
 }
 
-func (p *logPrinter) line(l api.LogLine) error {
+func (p *logPrinter) line(l logLine) error {
 	if p.c.json {
 		return json.NewEncoder(p.cmd.OutOrStdout()).Encode(l)
 	}
-	task := "-"
-	if l.Task != nil {
-		task = strconv.Itoa(int(*l.Task))
+	writer := "-"
+	switch {
+	case l.Role == api.RoleStep:
+		writer = l.Part + "/step"
+	case l.Part != "":
+		writer = l.Part
+	case l.Task != nil:
+		writer = strconv.Itoa(int(*l.Task))
 	}
 	_, err := io.WriteString(
 		p.cmd.OutOrStdout(),
-		saying("%s %-5s %s %s %s\n", time.UnixMilli(l.AtUnixMS).Format("15:04:05.000"), l.Level, l.Node, task,
+		saying("%s %-5s %s %s %s\n", time.UnixMilli(l.AtUnixMS).Format("15:04:05.000"), l.Level, l.Node, writer,
 			lines(l.Text, "    ")),
 	)
 	return err

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
@@ -116,7 +115,7 @@ func (p *Progress) shownFindings() (list []*clusterv1.Finding) {
 		list = append(list, &clusterv1.Finding{
 			Code:    string(connectors.CodeMoreFindings),
 			Message: fmt.Sprintf("the task has %d more findings", total-len(list)),
-			Fix:     "see " + shell.Command("millrace connector logs", p.advisor.Connector),
+			Fix:     "see " + p.advisor.LogsCommand(),
 		})
 	}
 	return list

@@ -67,4 +67,8 @@ func TestEachTableKeepsAFinding(t *testing.T) {
 	if fix := shown[len(shown)-1].Fix; fix != "see millrace connector logs copy" {
 		t.Errorf("the advice is %q", fix)
 	}
+	p.advisor.Pipeline = "shop"
+	if fix := p.Message().Findings[tables].Fix; fix != "see millrace pipeline logs shop" {
+		t.Errorf("the advice for a pipeline is %q", fix)
+	}
 }

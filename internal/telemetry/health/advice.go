@@ -85,5 +85,13 @@ func (a Advisor) Failure(action connectors.Action) string {
 		a.command("connector status") + " shows whether it restarts by itself."
 }
 
+// LogsCommand returns the command that shows the connector's log.
+func (a Advisor) LogsCommand() string {
+	if a.Pipeline != "" {
+		return shell.Command("millrace pipeline logs", a.Pipeline)
+	}
+	return a.command("connector logs")
+}
+
 // command returns a command of millrace with the connector's name as its operand.
 func (a Advisor) command(words string) string { return shell.Command("millrace "+words, a.Connector) }

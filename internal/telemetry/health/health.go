@@ -142,7 +142,7 @@ func (c Connector) judgeState(u Unit) []Problem {
 	case u.State == "RUNNING" && progress.GetStall() != nil:
 		p = Problem{Kind: Stalled, Code: connectors.CodeTaskStalled, Severity: Error}
 		p.Message = "is stalled: it waits for " + progress.Stall.WaitsFor + "."
-		p.Fix = "Check that system for outages, locks and overload; see " + c.advisor().command("connector logs")
+		p.Fix = "Check that system for outages, locks and overload; see " + c.advisor().LogsCommand()
 	case progress.GetRetrying() != "":
 		cause, _, _ := strings.Cut(progress.Retrying, "\n")
 		p = Problem{Kind: Retrying, Code: connectors.CodeTaskRetrying, Severity: Warning}
