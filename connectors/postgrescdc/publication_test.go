@@ -100,7 +100,7 @@ func TestFewRights(t *testing.T) {
 	t.Cleanup(func() { run("DROP OWNED BY "+user, "DROP ROLE "+user) })
 	cfg := config(srv, name, "database.user", user, "database.password", "p")
 	text := fmt.Sprint(validate(t.Context(), cfg))
-	if !strings.Contains(text, "GRANT CREATE ON DATABASE") {
+	if !strings.Contains(text, "GRANT CREATE ON DATABASE") || !strings.Contains(text, "GRANT OWNER_ROLE") {
 		t.Errorf("filtered: %s", text)
 	}
 	cfg["publication.autocreate.mode"] = "all_tables"

@@ -412,11 +412,14 @@ func (s *settings) inspectPublication(
 			Advise("ask one to run CREATE PUBLICATION %s FOR ALL TABLES, or set %s=filtered", quoteName(s.publication),
 				keyAutocreate)
 	case s.autocreate == "filtered" && !info.mayCreate:
+		grants := fmt.Sprintf("run GRANT CREATE ON DATABASE %s TO %s", quoteName(s.db), quoteName(s.user))
+		if slices.ContainsFunc(info.tables, func(t found) bool { return !t.owned }) {
+			grants += " and " + s.joinOwners()
+		}
 		problems.Add(connectors.CodeMissingPrivilege, keyUser, s.user,
 			"User %q may not create publication %s", s.user, s.publication).
-			Advise("run GRANT CREATE ON DATABASE %s TO %s, or ask an owner of the tables to run CREATE PUBLICATION %s FOR "+
-				"TABLE %s", quoteName(s.db), quoteName(s.user), quoteName(s.publication),
-				cmp.Or(some(missing), "…"))
+			Advise("%s, or ask an owner of the tables to run CREATE PUBLICATION %s FOR TABLE %s", grants,
+				quoteName(s.publication), cmp.Or(some(missing), "…"))
 	}
 	return problems, nil
 }
@@ -492,7 +495,7 @@ func (s *settings) refusals(info *serverInfo, tables []found) (problems cdc.Refu
 	if len(unowned) > 0 {
 		problems.Add(connectors.CodeMissingPrivilege, keyUser, s.user,
 			"User %q does not own %s, and only owners can add tables to a publication", s.user, some(unowned)).
-			Advise("ask an owner to run %s", publicationSQL(s, pub, missing))
+			Advise("ask an owner to run %s, or %s", publicationSQL(s, pub, missing), s.joinOwners())
 	}
 	if len(missed) > 0 {
 		way := fmt.Sprintf("set %s=true", keyViaRoot)
@@ -511,6 +514,11 @@ func (s *settings) refusals(info *serverInfo, tables []found) (problems cdc.Refu
 			Advise("give them a primary key, run ALTER TABLE … REPLICA IDENTITY FULL, or leave them out")
 	}
 	return problems, refused
+}
+
+// joinOwners returns the advice that lets the user publish the tables of other roles.
+func (s *settings) joinOwners() string {
+	return fmt.Sprintf("make the user a member of each table's owner (GRANT OWNER_ROLE TO %s)", quoteName(s.user))
 }
 
 func publicationSQL(s *settings, pub *publication, missing []string) string {
