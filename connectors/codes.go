@@ -169,6 +169,8 @@ const (
 	CodeUnmaskedInKafka Code = "unmasked-in-kafka"
 	// CodeUnmaskedCopy means that another column still has the values that a step masks.
 	CodeUnmaskedCopy Code = "unmasked-copy"
+	// CodeMaskRemoved means that an edit removes the mask of a field that later records can have.
+	CodeMaskRemoved Code = "mask-removed"
 	// CodeCheckFailed means that a check could not run, so other problems may be unknown.
 	CodeCheckFailed Code = "check-failed"
 	// CodeStateDamaged means that the stored state of a connector is unreadable or incomplete.

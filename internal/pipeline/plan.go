@@ -169,6 +169,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		p.checkRecordTables()
 		s.findUndeclared(ctx, p)
 		p.checkSteps(ctx)
+		p.checkRemovedMasks()
 		p.checkContextReaders()
 		p.checkContextRelease(s.cluster)
 		p.checkKeysRelease(s.cluster.KnowsContext)

@@ -65,11 +65,12 @@ func (p *planner) trySteps(ctx context.Context, steps []Step, rows [][]mapping.C
 				}
 			}
 		}
+		fix := "Correct the step or its tables. The case of names matters."
+		if len(p.next.recordSources()) > 0 {
+			fix += " If only some records have a field, declare it under the source's columns."
+		}
 		for _, message := range problems {
-			p.add(p.stepSeverity(), step.Label, connectors.Finding{
-				Code: connectors.CodeStepFails, Message: message,
-				Fix: "Correct the step or its tables. The case of names matters.",
-			})
+			p.add(p.stepSeverity(), step.Label, connectors.Finding{Code: connectors.CodeStepFails, Message: message, Fix: fix})
 		}
 	}
 }
@@ -88,6 +89,8 @@ func sameEffect(a, b Step) bool {
 func (p *planner) tryMapping(ctx context.Context, step Step, m *mapping.Mapping, rows [][]mapping.Column,
 ) (problems []string) {
 	applies, failed, unused := matcher(step.Tables...), map[string][]string{}, slices.Clone(m.MaskedColumns())
+	former := p.formerMasks()
+	unused = slices.DeleteFunc(unused, func(name string) bool { return slices.Contains(former, name) })
 	for i, t := range p.out.Tables {
 		if len(step.Tables) > 0 && !applies(t.Table) || !p.existsAt(step, i) {
 			continue

@@ -85,7 +85,10 @@ func (c *crew) checkRename(ctx context.Context, f Function, m kafka.Fetched, e *
 		if !before.hasText {
 			fix = "change the step's function or tables to cover the new name too, and deploy it with --accept-rename"
 		} else if r.Former.Guessed { // older records lack the field, and a mask needs its column
-			fix += ", and declare that field under the source's columns"
+			fix += ", and declare both fields under the source's columns"
+		}
+		if r.Former.Guessed {
+			fix = "if a file has the wrong header, correct it; otherwise " + fix
 		}
 		return fmt.Errorf("table %s %s: %s", e.Name, cause, fix)
 	}

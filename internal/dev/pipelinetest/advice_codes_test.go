@@ -42,6 +42,7 @@ var codesWithoutCase = map[connectors.Code]string{
 	connectors.CodeNoEffect:          onlyInPlans,
 	connectors.CodeUnmaskedInKafka:   onlyInPlans,
 	connectors.CodeUnmaskedCopy:      onlyInPlans,
+	connectors.CodeMaskRemoved:       onlyInPlans,
 	connectors.CodeTargetConstraint:  unused,
 	connectors.CodeTargetReadOnly:    unused,
 }

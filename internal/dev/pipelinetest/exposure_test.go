@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/internal/dev/testkit"
@@ -88,4 +89,36 @@ func TestRenamedFieldStaysMasked(t *testing.T) {
 	n.awaitStatus("p", "leads.city", "function.renames.accepted")
 	apply("contact: text", both+", config: {function.renames.accepted: leads.city}")
 	target.expect(t, rowsAndLeaks, "3 0")
+}
+
+// The plan samples only the newest delivery, which has the other name of a masked field.
+func TestMaskOutlastsRenamedDelivery(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	target, n, dir := postgresDatabase(t, ""), startNode(t), t.TempDir()
+	deliver := func(night int, column string) {
+		text := fmt.Sprintf("id,night,%s\n1,%d,ann@example.com\n", column, night)
+		check(t, os.WriteFile(filepath.Join(dir, "new"), []byte(text), 0o600))
+		check(t, os.Rename(filepath.Join(dir, "new"), filepath.Join(dir, fmt.Sprint(night, ".csv"))))
+	}
+	fileWith := func(columns, mapping string) string {
+		return fmt.Sprintf(`{pipeline: p, steps: [{mapping: '%s'}], targets: [{url: '%s'}],
+  sources: [{url: 'file://%s/*.csv', table: leads, key: [id], complete: newest, columns: {%s}}]}`,
+			mapping, target.url(), dir, columns)
+	}
+	const nightAndLeak = "SELECT night, (leads::text LIKE '%@%')::int FROM leads"
+	deliver(1, "email")
+	n.apply(fileWith("", `row.change("email", "***")`))
+	n.wait("p")
+	deliver(2, "E-Mail")
+	n.awaitStatus("p", "has column E-Mail in place of email")
+
+	plan := n.pipeline("plan", "-f", "-")
+	plan.Stdin = strings.NewReader(fileWith("E-Mail: text", `row.change("E-Mail", "***")`))
+	expectTexts(t, string(output(t, plan)), "No mapping masks email any more")
+
+	n.apply(fileWith("E-Mail: text", `row.change("email", "***").change("E-Mail", "***")`))
+	awaitRows(t, target, nightAndLeak, "2 0")
+	deliver(3, "email")
+	awaitRows(t, target, nightAndLeak, "3 0")
 }
