@@ -145,6 +145,8 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		switch {
 		case len(problems) > 0 && m.Role == api.RoleSource && c.next.Returns:
 			p.surveyRefused(ctx, m)
+		case len(problems) > 0 && m.Role == api.RoleSource:
+			s.listChoosableTables(ctx, p, m)
 		case len(problems) > 0:
 		case m.Role == api.RoleSource:
 			err = m.call(func(plugin *connectors.Plugin, resolved settings) error { return p.survey(ctx, m, plugin, resolved) })

@@ -3,9 +3,13 @@ package pipelinetest
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 // connectorWords matches the keys and phrases of connectors that a pipeline's file has other words for.
@@ -22,6 +26,27 @@ func checkWording(t *testing.T, answer any) {
 	check(t, err)
 	if at := connectorWords.FindIndex(text); at != nil {
 		t.Errorf("a pipeline's user reads %q in: %.400s", text[at[0]:at[1]], text[max(at[0]-200, 0):])
+	}
+}
+
+// The console asks for the tables before the user can leave any out.
+func TestSurveyListsTablesBesideAnUnreadableOne(t *testing.T) {
+	t.Parallel()
+	source, n := postgresDatabase(t, "REPLICATION"), startNode(t)
+	execute(t, source.db, "CREATE TABLE mine (id int PRIMARY KEY)")
+	admin := open(t, "pgx", testkit.PostgreSQL(t).WithDatabase(source.name))
+	execute(t, admin, "CREATE TABLE secret (id int PRIMARY KEY)")
+	survey := func() (plan api.PipelinePlan) {
+		request := api.SurveyRequest{Name: "p", Source: api.PipelineSource{URL: source.url()}}
+		check(t, api.NewClient(n.REST).Do(t.Context(), http.MethodPost, api.Prefix+"/pipeline-surveys", request, &plan))
+		return plan
+	}
+	if plan := survey(); len(plan.Tables) != 2 || !strings.Contains(fmt.Sprint(plan.Problems), "may not read") {
+		t.Errorf("want both tables and the missing grant, got %+v", plan)
+	}
+	execute(t, admin, "ALTER ROLE "+source.user+" NOREPLICATION")
+	if plan := survey(); len(plan.Tables) > 0 || len(plan.Problems) == 0 {
+		t.Errorf("no choice of tables helps a user without REPLICATION, got %+v", plan)
 	}
 }
 

@@ -131,7 +131,11 @@ function Form({ systems, stored }: Known): JSX.Element {
     const outdated = survey?.of !== of || (stage === 'tables' && draft.sources.some((part) => isFiles(part.address)))
     if (next !== 'source' && outdated && !(stored && next === 'plan')) {
       const found = await issuesOf(draft, () => surveyOf(spec, stored))
-      const errors = found.issues.filter((issue) => isError(issue) && /^(pipeline|sources|files)\b/.test(issue.path))
+      // A database lists its tables despite errors if leaving out some of them ends these errors.
+      const listed = new Set(found.plan?.tables.map((table) => table.source))
+      const canChoose = listed.size === spec.sources.length && !draft.sources.some((part) => isFiles(part.address))
+      const blocks = canChoose ? /^pipeline\b/ : /^(pipeline|sources|files)\b/
+      const errors = found.issues.filter((issue) => isError(issue) && blocks.test(issue.path))
       // A stored target can be corrected while the source is away.
       if (errors[0] && !(stored && next === 'target')) return show(stageOf(errors[0].path), errors)
       if (!errors.length) setSurvey({ of, tables: found.plan?.tables ?? [] })
