@@ -51,7 +51,8 @@ func (s *Service) Findings(sink string) (list []health.Problem) {
 var questions = map[control.Question]struct{ why, check string }{
 	control.DeletesMuch: {
 		"A repair would delete much of the copy.",
-		"Check that the source is the right server and has its data, and that no application writes to the copy.",
+		"Check that the source is the right one, that its tables or files are complete, and that no application " +
+			"writes to the copy.",
 	},
 	control.OverwritesMuch: {
 		"A repair would overwrite much of the copy.",

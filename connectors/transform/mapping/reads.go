@@ -30,9 +30,9 @@ func (r Reads) NeedsOldValues() bool { return r.AllOld || len(r.OldColumns) > 0 
 func (r Reads) NeedsOld(column string) bool { return r.AllOld || slices.Contains(r.OldColumns, column) }
 
 // UnknownOldFix is the advice of a finding about unknown old values in a pipeline.
-const UnknownOldFix = "Let the source log whole old rows, and make the earlier steps deterministic. " +
+const UnknownOldFix = "Let the source log whole old rows. If there are earlier steps, make them deterministic. " +
 	"millrace pipeline plan names the cause and its fix; if it names none, a step has failed or dropped the old row. " +
-	"The table's next update with old values withdraws this finding"
+	"This warning ends with the table's next update that has old values"
 
 // ReadsOf analyses an expression. The result is zero for an invalid one.
 func ReadsOf(text string) Reads {

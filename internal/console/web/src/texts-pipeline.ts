@@ -106,7 +106,9 @@ export const pipelineEn = {
     callsCap: (n: string) => `at most ${n} in flight`,
     rateCap: (n: string) => `at most ${n} a second`,
     sharedText: 'The scale applies wherever the function runs, unless a step’s config sets its own limits.',
-    autoText: 'Instances follow the backlog. A slow table queues in Kafka, and leaves whole transactions meanwhile.',
+    autoText:
+      'Instances follow the backlog, and stop when there is no work. In a step, the changes of a slow table queue in ' +
+      'Kafka, so they can arrive later than the rest of their transaction.',
     fixedText: 'Each task runs at most this number of instances, on its own worker.',
     purposes: {
       comparisons: 'Records in comparisons',
@@ -355,7 +357,7 @@ export const pipelineZh: typeof pipelineEn = {
     callsCap: (n) => `最多 ${n} 个并发调用`,
     rateCap: (n) => `每秒最多 ${n} 次`,
     sharedText: '此设置对该函数的所有使用位置生效，除非步骤的配置另设了上限。',
-    autoText: '实例数随积压变化。较慢的表在 Kafka 中排队，期间不保证事务完整。',
+    autoText: '实例数随积压变化，空闲时停止。在步骤中，较慢的表的变更在 Kafka 中排队，因此可能晚于同一事务的其他变更到达。',
     fixedText: '每个任务在自己的工作节点上最多运行这么多实例。',
     purposes: { comparisons: '比对处理的记录', previews: '预览处理的记录', trials: '试运行处理的记录' },
   },
