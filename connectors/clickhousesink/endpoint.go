@@ -27,7 +27,7 @@ func init() {
 			{Names: "sslcert client_cert", Key: "https.ssl.cert"},
 			{Names: "sslkey client_cert_key", Key: "https.ssl.key"},
 			{Names: "secure ssl", Keep: true}, // normalizeURL takes them
-			{Names: "skip_verify verify", Ignored: "with TLS, the connector always checks the server's certificate"},
+			{Names: "skip_verify verify", Ignored: "with TLS, Millrace always checks the server's certificate"},
 			{
 				Names:   "dial_timeout read_timeout connect_timeout connection_timeout socket_timeout send_receive_timeout",
 				Ignored: endpoint.OwnTimeouts,
@@ -56,7 +56,7 @@ func normalizeURL(a *connectors.Address, _ map[string]string) ([]connectors.Find
 	err := endpoint.HTTPS(a, "secure ssl", "8443")
 	if a.Port == "9000" || a.Port == "9440" {
 		findings = append(findings, endpoint.Warning(
-			"Port "+a.Port+" usually has ClickHouse's native protocol, but the connector uses HTTP.",
+			"Port "+a.Port+" usually has ClickHouse's native protocol, but Millrace uses HTTP.",
 			"Use the HTTP port, which is 8123, or 8443 with TLS.",
 		))
 	}

@@ -10,7 +10,7 @@ import (
 func init() {
 	e := endpoint.MongoDB("mongodb", connectors.Param{
 		Names: "readPreference readPreferenceTags readConcernLevel maxStalenessSeconds", Keep: true,
-		Ignored: "the connector reads majority-committed data from the primary",
+		Ignored: "Millrace reads majority-committed data from the primary",
 	})
 	e.Help += " A copy has the columns _id and doc."
 	e.Managed, e.RecordKeys = endpoint.SourceManaged("collection"), []string{keyTombstones}

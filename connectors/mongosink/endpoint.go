@@ -11,7 +11,7 @@ import (
 func init() {
 	e := endpoint.MongoDB("mongodb-sink", connectors.Param{
 		Names: "readPreference readPreferenceTags maxStalenessSeconds w journal", Keep: true,
-		Ignored: "the connector reads from the primary, and a majority of the servers confirms its writes",
+		Ignored: "Millrace reads from the primary, and a majority of the servers confirms its writes",
 	})
 	e.Help += " It keeps mirrors only."
 	e.NeedsDatabase, e.URLKeys = true, []string{keyURI, keyUser, keyPassword}

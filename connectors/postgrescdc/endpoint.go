@@ -19,12 +19,12 @@ func init() {
 		{Names: "sslkey", Key: keySSLKey},
 		{Names: "channel_binding", Key: keyChannelBinding},
 		{Names: "connect_timeout tcp_user_timeout", Ignored: endpoint.OwnTimeouts},
-		{Names: "application_name", Ignored: "the connector has its own name"},
+		{Names: "application_name", Ignored: "Millrace has its own name"},
 		{Names: "client_encoding TimeZone", Ignored: endpoint.OwnSession},
-		{Names: "options statement_timeout replication", Ignored: "the connector chooses the session's settings"},
+		{Names: "options statement_timeout replication", Ignored: "Millrace chooses the session's settings"},
 		{Names: "schema currentSchema search_path", Ignored: "the source has all schemas, unless tables selects some"},
-		{Names: "target_session_attrs", Ignored: "the connector checks by itself that the server is a primary"},
-		{Names: "sslnegotiation sslsni", Ignored: "the connector always negotiates TLS, and sends the host's name"},
+		{Names: "target_session_attrs", Ignored: "Millrace checks by itself that the server is a primary"},
+		{Names: "sslnegotiation sslsni", Ignored: "Millrace always negotiates TLS, and sends the host's name"},
 	}...)
 	e.Normalize, e.RecordKeys = normalizeURL, endpoint.SQLSourceRecordKeys
 	e.UserKey, e.URLKeys = keyUser, []string{cdc.KeyHost, keyPort, keyUser, keyPassword, keyDatabase}

@@ -24,7 +24,7 @@ func init() {
 			{Names: "client_cert", Key: "https.ssl.cert"},
 			{Names: "client_key", Key: "https.ssl.key"},
 			{Names: "use_ssl ssl", Keep: true}, // normalizeURL takes them
-			{Names: "verify_certs", Ignored: "with TLS, the connector always checks the server's certificate"},
+			{Names: "verify_certs", Ignored: "with TLS, Millrace always checks the server's certificate"},
 			{Names: "timeout request_timeout retry_on_timeout max_retries", Ignored: endpoint.OwnTimeouts},
 		},
 		Managed: endpoint.TargetManaged(keyIndex, keyURL), URLKeys: []string{keyURL, keyUser, keyPassword},

@@ -270,7 +270,8 @@ func (c pipelineCluster) RestartFailed(ctx context.Context, name string) error {
 func (c pipelineCluster) AwaitStop(ctx context.Context, name string) error {
 	ended, err := c.h.waitEnded(ctx, name)
 	if err == nil && !ended {
-		return fault.New(fault.Unavailable, "Connector %s has not stopped within %v: repeat the request", name, stopLimit)
+		return fault.New(fault.Unavailable, "The pipeline's part %s has not stopped within %v: repeat the request",
+			name, stopLimit)
 	}
 	return err
 }

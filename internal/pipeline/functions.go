@@ -107,17 +107,17 @@ func (f hostedFunction) wantsQueue() bool {
 func (f hostedFunction) queueObstacle() string {
 	switch c := f.host.Config; {
 	case f.host.Role == api.RoleTarget:
-		return "it runs inside the target's connector"
+		return "it runs inside the target"
 	case keepsState(c):
 		return "it keeps state"
 	case strings.EqualFold(c[config.ErrorsTolerance], "all"):
-		return "its connector has errors.tolerance=all"
+		return "it runs with errors.tolerance=all"
 	case strings.EqualFold(c[config.ExactlyOnce], "disabled"):
-		return "its connector has " + config.ExactlyOnce + "=disabled"
+		return "it runs with " + config.ExactlyOnce + "=disabled"
 	case cmp.Or(c[config.TasksMax], "1") != "1":
 		return "its source has several tasks"
 	case c[config.ParkSecret] == "":
-		return "an earlier release has created its connector, and no change of the definition has followed"
+		return "an earlier release has created the pipeline, and no change of the definition has followed"
 	}
 	return ""
 }

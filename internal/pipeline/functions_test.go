@@ -93,7 +93,7 @@ func TestPlanOfOrderAndQueues(t *testing.T) {
 		{`{function: f}, {function: g, config: {function.instances.max: auto}}`, "", "outside whole transactions"},
 		{`{function: f, on_slow: queue, config: {transform.state.enabled: "true"}}`, "", "because it keeps state"},
 		{`{function: f, on_slow: queue, config: {errors.tolerance: all}}`, "", "warning: The step cannot queue"},
-		{"", `{url: 'postgres://u@dw/b', steps: [{function: f, on_slow: queue}]}`, "inside the target's connector"},
+		{"", `{url: 'postgres://u@dw/b', steps: [{function: f, on_slow: queue}]}`, "inside the target"},
 	} {
 		s, p := plannerOf(t, fileWith("", ""), fileWith(c[0], c[1]))
 		p.checkSteps(t.Context())

@@ -141,7 +141,7 @@ func (h *history) addReplacedSinks(p *Pipeline, now time.Time) {
 		sinks[m.Part] = m.Name
 		if former := h.Sinks[m.Part]; former != "" && p.member(former).Name == "" {
 			h.note(string(connectors.CodeChangesMissed), m.Part, "",
-				"The target has got a new connector, and lacks the changes that the old one had not delivered.", now)
+				"The target has begun anew, and lacks the changes that were still on their way to it.", now)
 		} else if h.Sinks[m.Part] != "" && hasNewSource {
 			h.note(string(connectors.CodeChangesMissed), m.Part, "",
 				"A source has begun anew. The target lacks any changes that the former one had not read.", now)

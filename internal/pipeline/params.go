@@ -122,7 +122,7 @@ func (a *address) unknownParam(name string) (connectors.Param, error) {
 		return connectors.Param{}, fmt.Errorf("the parameter %s is unknown; did you mean %s?", name, near)
 	case insecure:
 		return connectors.Param{}, fmt.Errorf("the parameter %s is not supported, and may ask for more security than "+
-			"the connector would apply; remove it, and see the URLs in the guide to pipelines", name)
+			"Millrace would apply; remove it, and see the URLs in the guide to pipelines", name)
 	}
 	a.remarks = append(a.remarks, r)
 	return connectors.Param{Keep: others != ""}, nil

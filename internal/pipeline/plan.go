@@ -66,14 +66,18 @@ func describeProblem(p api.PipelineProblem) string {
 	if p.Fix == "" {
 		return p.Part + ": " + p.Message
 	}
-	return p.Part + ": " + strings.TrimSuffix(p.Message, ".") + ". Fix: " + p.Fix
+	message := p.Message
+	if !strings.HasSuffix(message, "?") {
+		message = strings.TrimSuffix(message, ".") + "."
+	}
+	return p.Part + ": " + message + " Fix: " + p.Fix
 }
 
 // call runs f with the member's plugin and its resolved config. The error contains no resolved secret.
 func (m Member) call(f func(p *connectors.Plugin, resolved settings) error) error {
 	p, ok := connectors.Lookup(m.Config[config.ConnectorClass])
 	if !ok {
-		return fmt.Errorf("this node has no connector of the class %s", m.Config[config.ConnectorClass])
+		return fmt.Errorf("this node lacks the plugin %s", m.Config[config.ConnectorClass])
 	}
 	resolved, problems := config.Resolve(m.Config)
 	if len(problems) > 0 {

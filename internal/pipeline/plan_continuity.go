@@ -62,7 +62,7 @@ func (p *planner) checkEndedSink(m Member) {
 	}
 	isAdded := func(m Member) bool { return m.AsTarget().Events && p.isNew(m) }
 	if slices.Contains(p.targetNames(), m.Part) {
-		finding.Message = "The target gets a new connector, and misses the changes that the old one has not delivered."
+		finding.Message = "The target begins anew, and misses the changes that are still on their way to it."
 		finding.Fix = ""
 		if p.target(m.Part).loads() {
 			finding.Message += " It gets all rows again, as a load."

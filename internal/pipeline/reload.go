@@ -160,7 +160,7 @@ func (s *Service) replacePart(ctx context.Context, read *Pipeline, part string) 
 		next := *p
 		c.action, c.changes, c.next, c.stranded = api.PlanChange, []api.KeyChange{{Key: "connectors"}}, &next, part
 		if !c.continueStreams(ctx, layoutOf(p, s.cluster.TopicPrefix())) {
-			return errors.New("the sources need new connectors too")
+			return errors.New("the sources must begin anew too")
 		}
 		_, err = s.replace(context.WithoutCancel(ctx), c)
 		return err

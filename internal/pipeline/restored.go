@@ -126,7 +126,7 @@ func (p *Pipeline) refuseOutdated() error {
 	fix += ". To overwrite the copies by the backup's definition instead, run " +
 		shell.Command("millrace pipeline reload", name)
 	if !p.canReload() {
-		fix += ". New connectors miss the undelivered records of a source that cannot be read again"
+		fix += ". That reload misses the undelivered records of a source that cannot be read again"
 	}
 	return fault.New(fault.Conflict, "Pipeline %s %s after the restored backup was made, so it stays stopped. %s",
 		name, cause, fix)

@@ -140,7 +140,7 @@ func cleanTargets(ctx context.Context, p *Pipeline) (left []api.Leftover) {
 		if err := m.clean(ctx); err != nil {
 			left = append(left, api.Leftover{
 				Message: fmt.Sprintf("The target %q still has this pipeline's progress: %v", m.Part, err),
-				Fix:     "Drop its tables " + ownTables + " when no connector writes there any more.",
+				Fix:     "Drop its tables " + ownTables + " when no pipeline or connector writes there any more.",
 			})
 		}
 	}

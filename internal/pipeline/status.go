@@ -287,16 +287,16 @@ func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 	retries := func(t api.TaskProgress) bool { return t.RetryAtUnixMS > 0 || t.State == "RESTARTING" }
 	if p.Kind == health.Failed && slices.ContainsFunc(o.reports[m.Name].Tasks, retries) {
 		p.Severity = health.Warning
-		p.Fix = "The task retries by itself, and continues when the cause has ended."
+		p.Fix = "The pipeline retries by itself, and continues when the cause has ended."
 		if fix := (health.Advisor{Pipeline: o.Spec.Name}).Fix(connectors.Finding{Action: p.Action}); fix != "" {
 			p.Fix += " If it does not end, " + fix
 		}
 	}
 	if p.Code == connectors.CodeRecordsLost && p.Action == connectors.ActionReset && o.getsReplaced(m) {
-		p.Severity, p.Action, p.Fix = health.Warning, "", "Wait: Millrace replaces the connector, and repairs the copies."
+		p.Severity, p.Action, p.Fix = health.Warning, "", "Wait: Millrace starts this part anew, and repairs the copies."
 	}
 	if p.Code == connectors.CodeRecordsLost && p.Action == connectors.ActionReset && o.asksToReplace(m) {
-		p.Action, p.Fix = "", "New connectors would repair the copies. But they may overwrite rows that a user has kept, "+
+		p.Action, p.Fix = "", "A new start would repair the copies. But it may overwrite rows that a user has kept, "+
 			"or that a former version of a function has written. To allow that: "+
 			shell.Command("millrace pipeline confirm", o.Spec.Name)+" --target "+m.Part
 	}

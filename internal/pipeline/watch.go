@@ -169,9 +169,9 @@ func (w *watcher) Work(ctx context.Context, job *supervisor.Job, batch control.B
 	case task.Order.Action != control.Replace:
 		w.checks.Work(ctx, p, job, batch)
 	case w.service.cluster.KnowsOrders() && job.Clear(ctx, task):
-		message, verdict := "Millrace replaces the connectors that have lost records, and repairs the copies.", control.Omitted
+		message, verdict := "Records were lost, so Millrace starts this part anew, and repairs the copies.", control.Omitted
 		if err := w.service.replacePart(ctx, p, task.ID.Target); err != nil {
-			message, verdict = "Millrace cannot replace the connectors that have lost records: "+err.Error(), control.Failed
+			message, verdict = "Records were lost, and Millrace cannot start this part anew: "+err.Error(), control.Failed
 		}
 		w.log.Warn("a connector has lost records", "part", task.ID.Target, "action", message)
 		w.board.changeHistory(func(h *history) { h.note(api.IncidentTargetReload, task.ID.Target, "", message, time.Now()) })

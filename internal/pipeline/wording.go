@@ -51,13 +51,27 @@ var rephrasings = []string{
 	"this file.format needs", "this format needs",
 	"a pipeline's URL, or set smtp.security=none in a connector", "the URL",
 	"remove this key or stream.topic", "remove this key",
-	"in the other cluster, or set consumer.override.group.id", "in the other cluster",
+	", or set consumer.override.group.id", "",
 	"set consumer.override.group.id", "give the pipeline another name",
 	"Must configure one of transform.mapping, function.name, function.command or function.address",
 	"A step needs one of mapping, function, join and sum",
 	"set ssl=false, or", "use clickhouse+http:// in the URL, or",
 	"8443 with ssl=true", "8443 with clickhouse+https://",
 	`": check username and password`, `": check the URL's user and password`,
+	"stop the connector and reset its offsets", "run millrace pipeline reload",
+	"read a new snapshot with a new connector", "load all tables again with millrace pipeline reload",
+	"or one connector for each shard", "or one source for each shard",
+	"needs a transform connector with ", "needs ",
+	"does not have the connector class", "lacks the plugin",
+	"connector open", "its start",
+	"connector close", "its shutdown",
+	"Fix the cause; the task continues", "Fix the cause; the pipeline continues",
+	// A pipeline's repair deletes these rows.
+	" After a new snapshot outside a pipeline, the sinks' tables can still contain rows that the source has deleted " +
+		"in the meantime. To delete these rows, run millrace verify table --source CONNECTOR --sink SINK --repair when " +
+		"the snapshot is complete", "",
+	" A new snapshot does not delete documents from the targets that the source has deleted in the meantime: empty " +
+		"the targets before the snapshot", "",
 }
 
 var (
@@ -88,7 +102,7 @@ func (w wording) rewrite(text string) string {
 		before, after, _ := strings.Cut(text, found[0])
 		return w.rewrite(before) + "A value is missing for " + w.nameKey(found[1]) + "." + w.rewrite(after)
 	}
-	text = rephraser.Replace(text)
+	text = namePipeline(rephraser.Replace(text))
 	for _, m := range slices.Backward(findMentions(text)) {
 		if t := w.vocabulary().lookUp(m.key); t.replaces(m.key) && !w.isTable(m.key) {
 			text = text[:m.start] + t.describe(m.value) + text[m.end:]

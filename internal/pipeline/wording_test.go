@@ -79,6 +79,76 @@ var outsidePipelines = []string{
 	"connectors/internal/tables/following.go", "What to do when the stream", "determines the database type",
 }
 
+// mayNameConnectors has parts of the messages, or of their files' names, that may have the word
+// "connector" after the rewrite.
+var mayNameConnectors = []string{
+	// The user has created these connectors beside the pipeline.
+	"another connector", "internal/pipeline/readers.go", "no pipeline or connector", "belongs to pipeline",
+	// Two writers of one table or offset are told apart by their internal names.
+	"would both be written to", "through connector X and topic X", "connector X in topic X",
+	// These commands and endpoints are about plain connectors.
+	"coordinator/herder/", "internal/verify/connectorcheck/", "internal/verify/pairing/", "internal/verify/repair.go",
+	"internal/function/replay/", "internal/kafka/dlq/", "internal/kafka/ledger/", "internal/kafka/trim/",
+	"internal/kafka/kafkaconf/", "worker/trial.go", "worker/connect/", "connectors/filestream/",
+	// A pipeline gets other advice here.
+	"internal/telemetry/health/advice.go", "connector offsets", "connectors/searchsink/keychange.go",
+	// A pipeline's expansion excludes these mistakes.
+	"worker/pipe/tables.go", "use a connector for each kind", "use a transform connector", "no pipeline's target",
+	"connector-defined", "has the unknown kind",
+	// These are about the whole node, or for programmers.
+	"internal/config/class.go", "internal/config/node.go", "quiet connectors", "connectors: ", "of the step or connector",
+	// These are help texts.
+	"Connector name", "Connector class", "The sql connector with", "It replaces a transform connector",
+}
+
+var (
+	connectorWord = regexp.MustCompile(`(?i)\bconnectors?\b(?:[^.]|\.\s|\.?$)`)
+	// Sinks keep their state in tables with a column connector.
+	sqlOrPattern = regexp.MustCompile(`^(SELECT|INSERT|UPDATE|DELETE|CREATE) |connector=|(BY|CONFLICT) \(?connector|` +
+		`connector varchar|\(connector\)`)
+)
+
+// A pipeline's user has created no connector.
+func TestMessagesNameNoConnector(t *testing.T) {
+	t.Parallel()
+	spec := mustParse(t, fileWithSteps)
+	w := newWording(spec, expanded(t, spec).Members[0], noTables)
+	unused := slices.Clone(mayNameConnectors)
+	for _, m := range scanMessages(t) {
+		has := func(part string) bool { return strings.Contains(m.File+m.Text, part) }
+		if !connectorWord.MatchString(m.Text) || sqlOrPattern.MatchString(m.Text) {
+			continue
+		}
+		unused = slices.DeleteFunc(unused, has)
+		if slices.ContainsFunc(mayNameConnectors, has) || slices.ContainsFunc(outsidePipelines, has) {
+			continue
+		}
+		if text := w.rewrite(" " + m.Text); connectorWord.MatchString(text) {
+			t.Errorf("%s:%d names a connector to a pipeline: %s", m.File, m.Line, text)
+		}
+	}
+	if len(unused) > 0 {
+		t.Errorf("no message has %q any more", unused)
+	}
+	const quoting = `The connector refuses "the connector" in Key (name)=(this connector): check the connector's user`
+	want := `The pipeline refuses "the connector" in Key (name)=(this connector): check the pipeline's user`
+	if got := w.rewrite(quoting); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// scanMessages returns the messages of all code that reports to a pipeline.
+func scanMessages(t *testing.T) []messages.Message {
+	t.Helper()
+	found, err := messages.Scan("../..", "connectors", "worker", "coordinator/herder", "internal/config",
+		"internal/format", "internal/function", "internal/kafka", "internal/network", "internal/pipeline",
+		"internal/telemetry", "internal/verify")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.DeleteFunc(found, func(m messages.Message) bool { return m.File == "internal/pipeline/wording.go" })
+}
+
 // usersOfSharedCode limits the connectors that get the messages of a path. Otherwise all get them.
 var usersOfSharedCode = map[string][]string{
 	"connectors/internal/cdc/":   {"mysqlcdc", "postgrescdc", "mongocdc"},
@@ -100,13 +170,7 @@ func foreignKeys(w wording, text string) []string {
 // The golden file shows each rewritten message. Read a new one, and check that its advice works.
 func TestMessagesUseKeysOfFile(t *testing.T) {
 	t.Parallel()
-	found, err := messages.Scan("../..", "connectors", "worker", "coordinator/herder", "internal/config",
-		"internal/format", "internal/function", "internal/kafka", "internal/network", "internal/pipeline",
-		"internal/telemetry", "internal/verify")
-	if err != nil {
-		t.Fatal(err)
-	}
-	found = slices.DeleteFunc(found, func(m messages.Message) bool { return m.File == "internal/pipeline/wording.go" })
+	found := scanMessages(t)
 	byPackage, rewritten := allWordings(t), map[string]bool{}
 	all := slices.Concat(slices.Collect(maps.Values(byPackage))...)
 	for _, m := range found {

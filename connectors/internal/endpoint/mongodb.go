@@ -13,7 +13,7 @@ func MongoDB(class string, ignored ...connectors.Param) connectors.Endpoint {
 		Example: "mongodb://user:password@host:27017/database",
 		Help:    "It takes MongoDB's own options, such as ?authSource=admin.",
 		Params: append(ignored, connectors.Param{
-			Names: "appName", Keep: true, Ignored: "the connector has its own name",
+			Names: "appName", Keep: true, Ignored: "Millrace has its own name",
 		}, connectors.Param{
 			Names: "connectTimeoutMS serverSelectionTimeoutMS", Keep: true, Ignored: OwnTimeouts,
 		}, connectors.Param{

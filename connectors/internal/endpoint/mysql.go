@@ -51,7 +51,7 @@ func MySQL(class, tls string) connectors.Endpoint {
 					"serverVersion autocommit compress useCompression trustServerCertificate allowNativePasswords",
 				Ignored: OtherDriver,
 			},
-			{Names: "socket unix_socket socketPath localSocket", Ignored: "the connector reaches the URL's host by TCP"},
+			{Names: "socket unix_socket socketPath localSocket", Ignored: "Millrace reaches the URL's host by TCP"},
 			poolParams,
 		},
 	}
@@ -108,7 +108,7 @@ func normalizeMySQL(a *connectors.Address, configuredMode string) ([]connectors.
 }
 
 func unverified(param, mode string) connectors.Finding {
-	return Warning("The URL has "+param+", but does not make the connector check the server's certificate.",
+	return Warning("The URL has "+param+", but does not make Millrace check the server's certificate.",
 		"Set "+mode+" in the URL.")
 }
 

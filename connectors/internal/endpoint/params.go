@@ -57,7 +57,7 @@ func FirstHost(a *connectors.Address) []connectors.Finding {
 		return nil
 	}
 	return []connectors.Finding{Warning(
-		"The URL has several hosts, but the connector uses only the first, "+a.Host+".",
+		"The URL has several hosts, but Millrace uses only the first, "+a.Host+".",
 		"Use a host name that always leads to the primary.",
 	)}
 }
@@ -120,9 +120,9 @@ func SameExceptParams(matters func(name, value string) bool) func(before, after 
 
 // Reasons for Param.Ignored.
 const (
-	OwnPool     = "the connector manages its own connections"
-	OwnTimeouts = "the connector has its own timeouts and retries"
-	OwnSession  = "the connector chooses the session's encoding and time zone, so that values stay exact"
+	OwnPool     = "Millrace manages its own connections"
+	OwnTimeouts = "Millrace has its own timeouts and retries"
+	OwnSession  = "Millrace chooses the session's encoding and time zone, so that values stay exact"
 	OtherDriver = "it configures another client's driver"
 )
 

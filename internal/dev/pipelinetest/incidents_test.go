@@ -38,7 +38,7 @@ func TestIncidents(t *testing.T) {
 	execute(t, second.sql.db, "DROP OWNED BY current_user CASCADE")
 	execute(t, source.db, "INSERT INTO t VALUES (3, 7)")
 	awaitRows(t, second.sql, "SELECT g, row_count FROM totals", "7 3")
-	n.awaitStatus("p", "p: streaming", "b: Millrace replaces the connectors that have lost")
+	n.awaitStatus("p", "p: streaming", "b: Records were lost, so Millrace starts")
 
 	// A paused task would keep its connection, and notice the loss by itself.
 	output(t, n.command("connector", "stop", strings.TrimPrefix(string(topic), "millrace.")))
@@ -55,7 +55,7 @@ func TestIncidents(t *testing.T) {
 	n.awaitStatus("p", "p: streaming", "Table public.t was loaded again")
 	n.Kill()
 	n.start()
-	n.awaitStatus("p", "p: streaming", "b: Millrace replaces the connectors that have lost",
+	n.awaitStatus("p", "p: streaming", "b: Records were lost, so Millrace starts",
 		"The server has no usable slot")
 	output(t, n.command("verify", "topic", string(topic))) // trimmed records are not missing
 }

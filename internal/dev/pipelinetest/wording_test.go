@@ -15,6 +15,7 @@ import (
 // connectorWords matches the keys and phrases of connectors that a pipeline's file has other words for.
 // It does not use the product's vocabulary, so that it finds the gaps in it.
 var connectorWords = regexp.MustCompile(`for configuration |required configuration|configuration key|` +
+	`\b[Tt]h(e|is) connector\b|millrace connector |` +
 	`step \\?"(function|select)|[ ("](transforms\.\w+\.|(table|collection)\.(in|ex)clude\.list|\w+\.name\.format|` +
 	`table\.(routes|shape|(events|replace|merge)\.enabled)|drop\.enabled|shard\.column|topic\.prefix|stream\.topic|` +
 	`database\.(hostname|port|dbname|user)|connection\.(url|uri|user)|function\.name|aggregate\.\w)`)

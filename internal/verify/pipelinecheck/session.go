@@ -142,7 +142,7 @@ func (e *end) connect(ctx context.Context) (err error) {
 	class := e.Config[config.ConnectorClass]
 	plugin, ok := connectors.Lookup(class)
 	if !ok {
-		return fmt.Errorf("the node lacks the connector class %s", class)
+		return fmt.Errorf("the node lacks the plugin %s", class)
 	}
 	resolved, problems := config.Resolve(e.Config)
 	if len(problems) > 0 {
