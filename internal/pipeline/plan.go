@@ -150,7 +150,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		case len(problems) > 0 && m.Role == api.RoleSource && c.next.Returns:
 			p.surveyRefused(ctx, m)
 		case len(problems) > 0 && m.Role == api.RoleSource:
-			s.listChoosableTables(ctx, p, m)
+			s.listChoosableTables(ctx, p, m, problems)
 		case len(problems) > 0:
 		case m.Role == api.RoleSource:
 			err = m.call(func(plugin *connectors.Plugin, resolved settings) error { return p.survey(ctx, m, plugin, resolved) })
