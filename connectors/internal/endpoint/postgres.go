@@ -50,7 +50,7 @@ func NormalizePostgres(a *connectors.Address) (findings []connectors.Finding, er
 		a.Params["target_session_attrs"] = cmp.Or(map[string]string{"master": "primary"}[kind], kind)
 	}
 	if mode, _ := Take(a, "gssencmode"); !slices.Contains([]string{"", "disable", "allow", "prefer"}, mode) {
-		return nil, errors.New("Millrace has no GSSAPI encryption; replace gssencmode by sslmode=verify-full")
+		return nil, errors.New("there is no support for GSSAPI encryption; replace gssencmode by sslmode=verify-full")
 	}
 	if a.Path == "" {
 		a.Path, _ = Take(a, "dbname")
@@ -104,7 +104,7 @@ func postgresTLS(a *connectors.Address) (findings []connectors.Finding, err erro
 			a.Params["sslmode"] = "verify-full"
 		}
 	case !slices.Contains([]string{"", "NonValidatingFactory", "LibPQFactory"}, class):
-		return nil, errors.New("Millrace cannot run the Java class of sslfactory; use sslmode and sslrootcert")
+		return nil, errors.New("the Java class of sslfactory cannot run here; use sslmode and sslrootcert")
 	}
 	if mode = cmp.Or(a.Params["sslmode"], mode); mode == "no-verify" { // of node-postgres
 		mode = "require"
