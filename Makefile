@@ -64,54 +64,39 @@ connect-host: ## bin/connect-host, the program that runs Kafka Connect's plugins
 # --- tests ------------------------------------------------------------------------------------------------------------
 
 # JVMs of tests end before their optimizing compiler pays off. Benchmarks keep it.
-test-integration test-all test-slow test-go: export SERVERS_JAVA_OPTIONS := -XX:TieredStopAtLevel=1
-test-integration test-all: export MAVEN_OPTS += -XX:TieredStopAtLevel=1
+test-integration test-all slow test-go: export SERVERS_JAVA_OPTIONS := -XX:TieredStopAtLevel=1
+test-integration test-all slow: export MAVEN_OPTS += -XX:TieredStopAtLevel=1
 
-SUITES := test-operator test-iceberg test-python test-typescript test-java
-
-# make test lists the tests that passed in this file, and make test-integration skips them. The name changes with the
-# working tree.
-PASSED = $(CACHE)/passed-$(shell { git rev-parse HEAD; git status --porcelain; git diff HEAD; } 2>/dev/null | cksum | cut -d ' ' -f 1)
 # Go reuses the results of unchanged packages. With CACHED= all tests run, in a random order.
 CACHED ?= yes
 
 .PHONY: test
 test: ## unit tests, simulation, and the system tests of the main job; needs only Go
-	@mkdir -p $(CACHE) && rm -f $(CACHE)/passed-*
+	@mkdir -p $(CACHE)
 	@echo 'make test: compiling and running the tests; the first run takes some minutes longer'
 	@go build -o $(CACHE)/report ./internal/dev/testkit/report
 	@MILLRACE_REQUIRE_SERVERS= CACHED=$(CACHED) TIMEOUT=$(TIMEOUT) \
 	  SYSTEM='$(if $(filter Linux,$(shell uname -s)),$(SERVERS) try)' \
-	  internal/dev/testkit/lanes ./... | $(CACHE)/report -times $(TIMES) -passed $(PASSED) -slowest 5
+	  internal/dev/testkit/lanes ./... | $(CACHE)/report -times $(TIMES) -count-skips -slowest 5
 	@echo 'Passed: the unit tests, the simulation, and the system tests of the main job.'
 	@echo 'Left out: the skipped tests above, the other system tests, the race detector, Iceberg, the operator and other SDKs.'
-	@echo 'To run those: make install-test-tools test-integration; the slow tests: make test-slow'
+	@echo 'To run those: make install-test-tools test-all; make slow-shards lists its parts'
 
 .PHONY: install-test-tools
 install-test-tools: ## installs the programs for lint and test-integration, as root on Debian; EXTRA='docker release' adds more
 	.ci/install $(EXTRA)
 
-.PHONY: test-integration
-test-integration: prepare ## the race detector, and the tests that make test has not passed, except slow ones; a missing server fails
-	PASSED=$(PASSED) $(SERVERS) run $(MAKE) --no-print-directory test-go WITH='$(SUITES)'
+SUITES := go run ./internal/dev/suites
 
-.PHONY: test-all test-slow
-test-all test-slow: export MILLRACE_INCUMBENTS := 1
-test-all test-slow: export SYSTEST_ROWS := 200000
-test-all test-slow: export SCALE_CONNECTORS := 200
-test-all test-slow: export TIMEOUT := 5h
-# The race detector does not see into the programs that system tests start, and slows the simulations tenfold.
-test-all: export UNRACED := /internal/(dev/(systest|pipelinetest|fuzzsql|sim)|pipeline/control)$$
-test-slow: prepare ## Go tests including those that CI skips: make test-slow PKG=./connectors/sqlsink RUN=Stream
-	$(SERVERS) install canal
-	$(SERVERS) run $(MAKE) --no-print-directory test-go
-test-all: ## lint and all tests, plus the race detector, live Debezium, Canal and Kafka Connect, large data, demo, soak and Docker
-	$(MAKE) --no-print-directory -k -j 2 lint vet-macos prepare || failed=1; \
-	$(SERVERS) install canal || failed=1; \
-	$(SERVERS) run $(MAKE) --no-print-directory \
-	  test-go RACE=1 WITH='$(SUITES) test-rust' || failed=1; \
-	$(MAKE) --no-print-directory -k test-system test-compose soak MINUTES=3 SOAK="-seed 1" || failed=1; \
-	[ -z "$${failed:-}" ] || { echo 'make test-all: something failed; look for "lint: failed", "FAILED" and "***" above' >&2; exit 1; }
+.PHONY: test-integration slow-shards slow test-all
+test-integration: build prepare ## the gate: the guarantees on real servers, the race detector, the SDKs and the other modules
+	@$(SUITES) gate
+slow-shards: ## lists the shards, which have all other tests
+	@$(SUITES) list
+slow: $(if $(SHARD),build prepare) ## runs one shard: make slow SHARD=cutover
+	@$(SUITES) run '$(SHARD)'
+test-all: test lint build prepare ## runs the gate and the shards that have not yet passed on this working tree
+	@$(SUITES) all
 
 # Fewer garbage collections save a sixth of the compiler's processor time, and a third of golangci-lint's.
 build build-millrace build-demo-programs vet lint prepare: export GOGC := 400
@@ -133,29 +118,23 @@ test-short: ## the quickest tests, with the race detector
 
 RACE  ?=
 TIMES := $(CACHE)/test-times.tsv
-# The race detector doubles what must be built. So it runs only where our goroutines share memory.
-# The tests of MongoDB's sink are the quickest that run the driver for copies through crashes.
-CONCURRENT := /millrace/(worker|coordinator|internal/(kafka|pipeline|verify)|connectors/mongosink)(/|$$)
-RACED = $(if $(RACE),.,$(if $(filter ./...,$(PKG)),$(CONCURRENT)))
-# The controller has no goroutines, and its simulation would take ten times as long. The tests of the other two
-# packages mostly compute; make test-all runs them with the detector.
-export UNRACED ?= /internal/(pipeline/control|pipeline|verify/derive)$$
-# Targets that run before the packages, beside the system tests.
-WITH ?=
+# IN is the folder of the module that PKG belongs to.
+IN    ?= .
 
 .PHONY: test-go
 test-go test-iceberg test-operator: export MILLRACE_REQUIRE_SERVERS := 1
-test-go: ## Go tests, and a list of the slowest; PKG=./connectors/sqlsink RUN=Snapshot selects some, RACE=1 adds the race detector
+test-go test-iceberg: export AWS_EC2_METADATA_DISABLED := true
+test-go: ## Go tests on real servers; PKG=./connectors/sqlsink RUN=Snapshot selects some, RACE=1 adds the race detector
 	@mkdir -p $(CACHE)
 	@go build -o $(CACHE)/report ./internal/dev/testkit/report
-	CACHED= RACED='$(RACED)' RUN='$(RUN)' TIMEOUT=$(TIMEOUT) FIRST='$(if $(WITH),$(MAKE) --no-print-directory -k -j 2 $(WITH))' \
-	  internal/dev/testkit/lanes $(PKG) | $(CACHE)/report -times $(TIMES)
+	@cd $(IN) && CACHED= $(if $(RACE),RACED=.) RUN='$(RUN)' TIMEOUT=$(TIMEOUT) \
+	  $(CURDIR)/internal/dev/testkit/lanes $(PKG) | $(CACHE)/report -times $(TIMES)
 
 # Go's cache of results knows nothing of the programs and servers that a test starts.
 # Hence -count 1, also for the operator.
 .PHONY: test-iceberg
 test-iceberg: ## tests of the connector for Iceberg, which is a module of its own
-	cd connectors/iceberg && AWS_EC2_METADATA_DISABLED=true go test -vet=off -count 1 -timeout $(TIMEOUT) ./...
+	cd connectors/iceberg && go test -vet=off -count 1 -timeout $(TIMEOUT) ./...
 
 # Tests with the build tag "lake" need Spark, a Hive metastore, moto and more readers.
 LAKE_TOOLS ?= $(CACHE)/iceberg
@@ -174,7 +153,7 @@ soak-iceberg: build ## MySQL to Iceberg for MINUTES with faults and Spark; five 
 # Without vet, which would go through Kubernetes' packages a second time.
 .PHONY: test-operator
 test-operator: ## tests of the Kubernetes operator, which is a module of its own, with a real API server and node
-	cd deploy/operator && go test -vet=off -count 1 -timeout $(TIMEOUT) ./...
+	$(SERVERS) try go test -C deploy/operator -vet=off -count 1 -timeout $(TIMEOUT) ./...
 
 .PHONY: times
 times: ## packages that took 5 s or more in the last test run, with wall time and processor time
@@ -236,7 +215,7 @@ test-java:
 
 .PHONY: test-rust
 test-rust:
-	@command -v cargo >/dev/null || { echo 'SKIP the example in Rust: there is no cargo, and Debian 12 has one that is too old for it'; exit; }; set -x; \
+	@command -v cargo >/dev/null || { echo 'the example in Rust needs cargo from rustup; that of Debian 12 is too old' >&2; exit 1; }
 	CARGO_TARGET_DIR=$(CACHE)/rust cargo build --quiet --locked --manifest-path sdk/examples/rust/Cargo.toml && \
 	  $(CONFORM) $(CACHE)/rust/debug/big-records --refuse max.bytes=x
 

@@ -9,6 +9,7 @@ DIST    := dist
 export SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 
 TARGETS := linux-amd64 linux-arm64 darwin-amd64 darwin-arm64
+LINUX_ARCHS = $(patsubst linux-%,%,$(filter linux-%,$(TARGETS)))
 # Programs by the folder of their source. All lie in one folder, where millrace finds the others.
 PROGRAMS := millrace=$(MAIN) millrace-iceberg=connectors/iceberg millrace-operator=deploy/operator
 STAGE    := bin/release
@@ -57,10 +58,16 @@ bin/release-tools/%: $(RELEASE_TOOLS)/go.sum
 	[ -x $(RELEASE_KEPT)/$* ] || (cd $(RELEASE_TOOLS) && go build -ldflags '-s -w' -o $(RELEASE_KEPT)/$* "$$(go list -f '{{.ImportPath}}' tool | grep '/$*$$')")
 	mkdir -p $(@D) && ln -sf $(RELEASE_KEPT)/$* $@
 
-# What takes minutes and root: the same bytes from a fresh clone, packages in clean systems, the chart's schemas, and
-# rolling upgrades of programs and of containers.
-.PHONY: release-test test-chart test-fleet test-packages test-upgrade
-release-test: release test-packages test-chart test-upgrade test-fleet ## test a release: same bytes, packages, chart, upgrade, images
+.PHONY: release-test host-release test-chart test-fleet test-packages test-reproducible test-upgrade
+release-test: ## the shards that test a release: upgrades, packages, chart, images and equal bytes
+	for shard in upgrade-pipelines upgrade-clusters packages images reproducible; do \
+	  $(MAKE) --no-print-directory slow SHARD=$$shard || exit; done
+
+# The tests of packages and images need only the programs for this machine.
+host-release:
+	$(MAKE) --no-print-directory release TARGETS=linux-$(HOST_ARCH)
+
+test-reproducible: release
 	rm -rf bin/again && git clone -q . bin/again && ln -s $(CURDIR)/sdk/typescript/node_modules bin/again/sdk/typescript/node_modules
 	$(MAKE) --no-print-directory -C bin/again release COMMIT=$(COMMIT)
 	diff $(DIST)/SHA256SUMS bin/again/$(DIST)/SHA256SUMS
@@ -74,14 +81,12 @@ test-chart: bin/release-tools/helm
 	cd $(RELEASE_TOOLS) && PATH="$(CURDIR)/bin/release-tools:$(CACHE)/chart-venv/bin:$$PATH" go test -vet=off -count 1 .
 
 # The last release. Its running pipelines must continue.
-RELEASED := $(CACHE)/release-bac1e0d2
+RELEASED := $(CACHE)/release-c68b41e1
 $(RELEASED)/bin/millrace-iceberg:
-	rm -rf $(RELEASED) && mkdir -p $(RELEASED) && git archive bac1e0d2 | tar -xC $(RELEASED)
-	$(MAKE) --no-print-directory -C $(RELEASED) build VERSION=bac1e0d2 COMMIT=bac1e0d2
+	rm -rf $(RELEASED) && mkdir -p $(RELEASED) && git archive c68b41e1 | tar -xC $(RELEASED)
+	$(MAKE) --no-print-directory -C $(RELEASED) build VERSION=c68b41e1 COMMIT=c68b41e1
 
 test-upgrade: venv $(RELEASED)/bin/millrace-iceberg
-	MILLRACE_UPGRADE=1 MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run go test -vet=off -count 1 -timeout $(TIMEOUT) \
-	  ./internal/dev/systest -run TestRollingUpgrade -v
 	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run go test -vet=off -count 1 -timeout $(TIMEOUT) ./internal/dev/pipelinetest \
 	  -run TestUpgrade -v -args -pipelinetest.release $(RELEASED)/bin/millrace
 
@@ -103,9 +108,9 @@ release-packages: bin/release-tools/nfpm
 	mkdir -p $(STAGE)/completion
 	for shell in bash zsh fish; do $(HOST_PROGRAM) completion $$shell >$(STAGE)/completion/$$shell || exit 1; done
 	export RELEASE=$(RELEASE) STAGE=$(STAGE); for format in deb rpm; do \
-	  for arch in amd64 arm64; do ARCH=$$arch $< package -f deploy/packages/millrace.yaml -p $$format -t $(DIST)/ || exit 1; done; \
+	  for arch in $(LINUX_ARCHS); do ARCH=$$arch $< package -f deploy/packages/millrace.yaml -p $$format -t $(DIST)/ || exit 1; done; \
 	  $< package -f deploy/packages/connect-host.yaml -p $$format -t $(DIST)/ || exit 1; done
-	for arch in amd64 arm64; do \
+	for arch in $(LINUX_ARCHS); do \
 	  $(PYTHON) deploy/docker/image.py $(STAGE)/linux-$$arch $$arch millrace:$(RELEASE) $(DIST)/$(PACKED)_image_$$arch.tar.gz || exit 1; \
 	  $(PYTHON) deploy/docker/image.py $(STAGE)/linux-$$arch $$arch millrace-operator:$(RELEASE) \
 	    $(DIST)/millrace-operator_$(RELEASE)_image_$$arch.tar.gz operator.Dockerfile || exit 1; done

@@ -20,7 +20,6 @@ func TestTableCases(t *testing.T) {
 			skip["replaced_with_index"] = "this server has no indexes"
 		}
 		connectortest.Tables{
-			Slow: testkit.Slow,
 			Skip: skip, Crashes: true,
 			Open: func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
 				var more []string

@@ -86,7 +86,6 @@ func newRelay(t testing.TB, to string) *relay {
 }
 
 func TestBattery(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Integration(t, "kafka")
 	var r *relay
 	var own string

@@ -46,7 +46,6 @@ func TestRejections(t *testing.T) {
 }
 
 func TestDeniedTopics(t *testing.T) {
-	testkit.Slow(t)
 	addr := fmt.Sprint("127.0.0.1:", testkit.KafkaInstance(t, func(int) []string {
 		return []string{
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",

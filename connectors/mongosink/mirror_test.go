@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
 	"reflect"
 	"regexp"
 	"slices"
@@ -88,7 +87,7 @@ func TestTableCases(t *testing.T) {
 			return slices.Compact(names)
 		},
 		Drop:    func(t testing.TB, table, _ string) { noError(t, db.Collection(table).Drop(t.Context())) },
-		Crashes: os.Getenv(testkit.Incumbents) != "",
+		Crashes: true,
 		Skip: map[string]string{
 			"soft_delete": noShape, "history": noShape, "zero_date": "zero dates stay text",
 			"changed_shape": noShape, "removed_column_of_history": noShape,

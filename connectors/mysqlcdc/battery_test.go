@@ -15,9 +15,6 @@ import (
 func TestBattery(t *testing.T) {
 	for kind, get := range map[string]func(testing.TB) testkit.Server{"mariadb": testkit.MariaDB, "mysql": testkit.MySQL} {
 		t.Run(kind, func(t *testing.T) {
-			if kind == "mariadb" {
-				testkit.Slow(t)
-			}
 			connectortest.Source{
 				Class: "mysql",
 				Origin: func(t testing.TB, via func(string) string) connectortest.Origin {

@@ -4,7 +4,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -112,11 +111,7 @@ func TestFailover(t *testing.T) {
 // A failover that loses a delivered commit starts a new snapshot, but a lagging replica does not.
 func TestFailoverLosesCommit(t *testing.T) {
 	t.Parallel()
-	kinds := []string{"mariadb"}
-	if os.Getenv(testkit.Incumbents) != "" {
-		kinds = append(kinds, "mysql")
-	}
-	for _, kind := range kinds {
+	for _, kind := range []string{"mariadb", "mysql"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			old := testkit.Instance(t, kind, "server_id=11")

@@ -147,7 +147,6 @@ var reports = map[string][]string{
 // The rows from a binlog without column names equal those that the server returns to a snapshot. The task restarts
 // after each batch.
 func TestReportedStatements(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	bare(t, func(t *testing.T, srv testkit.Server) {
 		for title, statements := range reports {

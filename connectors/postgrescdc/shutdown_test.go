@@ -12,7 +12,6 @@ import (
 // A task that is paused, or waits for Kafka, confirms nothing. The server must still be able to restart, and the task
 // must deliver each row afterwards (I2).
 func TestShutdownWhileTaskWaits(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		rows    int

@@ -24,7 +24,6 @@ func awaitValue(t *testing.T, db *sql.DB, query, want string) {
 
 // The standby has the slot and serves the chunks. Its lag and its restart lose nothing.
 func TestStandby(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	primary := testkit.PostgresInstance(t, testkit.PostgresLatest)
 	runner(t, handle(t, primary.URL))("CREATE ROLE reader LOGIN REPLICATION PASSWORD 'reader'",

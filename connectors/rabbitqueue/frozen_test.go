@@ -13,7 +13,6 @@ import (
 )
 
 func TestServerDropsFrozenConsumer(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	_, addr, name := channel(t, "classic")
 	proxy := connectortest.NewProxy(t, addr)

@@ -37,9 +37,6 @@ func both(t *testing.T, f func(t *testing.T, s testkit.SearchServer)) {
 	t.Helper()
 	for _, kind := range []string{"opensearch", "elasticsearch"} {
 		t.Run(kind, func(t *testing.T) {
-			if kind == "elasticsearch" {
-				testkit.Slow(t)
-			}
 			f(t, testkit.Search(t, kind))
 		})
 	}

@@ -171,7 +171,6 @@ func TestBlame(t *testing.T) {
 // Errors that no document is to blame for: an index that is blocked for a while, as by a full disk, and one that the
 // server may not create. Requests and documents that are larger than the server allows.
 func TestServerLimits(t *testing.T) {
-	testkit.Slow(t)
 	for _, kind := range []string{"opensearch", "elasticsearch"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()

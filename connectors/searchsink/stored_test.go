@@ -131,7 +131,6 @@ func TestChangedKey(t *testing.T) {
 
 // After a rollover, an alias has each row once. A stored document with line breaks can be completed.
 func TestRollover(t *testing.T) {
-	testkit.Slow(t)
 	both(t, func(t *testing.T, s testkit.SearchServer) {
 		prefix := s.Prefix(t)
 		alias, tab, k := prefix+"x", table("x", "id int", "v text", "meta json"), open(t, s, prefix)

@@ -24,7 +24,6 @@ func TestTableCases(t *testing.T) {
 	}
 	const noSchema = "the server creates indexes and fields"
 	connectortest.Tables{
-		Slow: testkit.Slow,
 		Open: func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
 			k := &task{}
 			tc.Tasks = 1 // with several, a dropped field stays in the mapping

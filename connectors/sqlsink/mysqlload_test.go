@@ -54,7 +54,6 @@ func loads(t *testing.T, k *task, reason string, events []*record.ChangeEvent) {
 
 // LOAD DATA stores the same as INSERT, as the server compares it: as new rows, and over other rows.
 func TestLoadEqualsInsert(t *testing.T) {
-	testkit.Slow(t)
 	hard := &record.Table{Database: "d", Name: "hard", Key: []int{0}, Columns: []record.Column{
 		col("id", "int"), col("b", "longblob"), col("t", "longtext"),
 	}}
@@ -116,7 +115,6 @@ func TestLoadEqualsInsert(t *testing.T) {
 // In tables of users, a column's type and default may differ from the source's. LOAD DATA gives INSERT's result there
 // too: the same value, or the same error.
 func TestLoadIntoOtherTypes(t *testing.T) {
-	testkit.Slow(t)
 	type value struct {
 		from string
 		is   record.Datum

@@ -48,7 +48,6 @@ func servers(t *testing.T, f func(t *testing.T, s server)) {
 	t.Helper()
 	t.Run("mariadb", func(t *testing.T) { f(t, mysqlServer(t, testkit.MariaDB)) })
 	t.Run("mysql", func(t *testing.T) {
-		testkit.Slow(t) // In CI, MySQL runs the battery and the tests of mysqlServers.
 		f(t, mysqlServer(t, testkit.MySQL))
 	})
 	t.Run("postgres", func(t *testing.T) { f(t, pgServer(t)) })

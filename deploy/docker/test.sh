@@ -3,11 +3,11 @@
 # database, the container of its worker killed on the way, and all changes counted at the end (internal/dev/systest, TestCompose).
 #
 # Images of Kafka and MySQL are not pulled: the host's test servers stand in (compose.test.yml). An engine that answers is used; else, as
-# root, one is started with data and socket of its own, and ended. Where there is none, it says SKIP.
+# root, one is started with data and socket of its own, and ended.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 say() { printf '\033[1m%s\033[0m\n' "== $*"; }
-skip() { printf 'SKIP: %s\n' "$*" >&2; exit 0; }
+cannot_run() { printf 'cannot run this test: %s\n' "$*" >&2; exit 1; }
 servers=$PWD/internal/dev/testkit/servers/servers
 work=$(mktemp -d)
 free_port() { # one of which the next is free too, below the range that the kernel hands out to clients
@@ -31,23 +31,23 @@ cleanup() {
 compose() { "${compose[@]}" -f docker-compose.yml -f deploy/docker/compose.test.yml "$@"; }
 
 if ! command -v dockerd >/dev/null && ! docker info >/dev/null 2>&1; then
-  skip "no Docker engine answers: run make install-test-tools EXTRA=docker"
+  cannot_run "no Docker engine answers: run make install-test-tools EXTRA=docker"
 fi
 if docker compose version >/dev/null 2>&1; then compose=(docker compose); else compose=(docker-compose); fi
-command -v "${compose[0]}" >/dev/null || skip "no docker-compose"
+command -v "${compose[0]}" >/dev/null || cannot_run "no docker-compose"
 trap cleanup EXIT
 if ! docker info >/dev/null 2>&1; then
-  [ "$(id -u)" = 0 ] || skip "no Docker engine answers, and only root can start one"
+  [ "$(id -u)" = 0 ] || cannot_run "no Docker engine answers, and only root can start one"
   say "starting a Docker engine of our own"
   export DOCKER_HOST=unix://$work/sock
   dockerd --storage-driver vfs --data-root "$work/data" --exec-root "$work/exec" --pidfile "$work/pid" -H "$DOCKER_HOST" >"$work/log" 2>&1 &
   engine=$!
   for _ in $(seq 60); do
     docker info >/dev/null 2>&1 && break
-    kill -0 "$engine" 2>/dev/null || { tail -n 5 "$work/log" >&2; skip "dockerd does not start here"; }
+    kill -0 "$engine" 2>/dev/null || { tail -n 5 "$work/log" >&2; cannot_run "dockerd does not start here"; }
     sleep 0.5
   done
-  docker info >/dev/null || { tail -n 5 "$work/log" >&2; skip "dockerd does not answer"; }
+  docker info >/dev/null || { tail -n 5 "$work/log" >&2; cannot_run "dockerd does not answer"; }
 fi
 
 say "building the image"
@@ -58,7 +58,7 @@ echo "the image is $((size / 1000)) kB compressed"
 [ "$size" -lt 55000000 ] || { echo "the image is over 55 MB" >&2; exit 1; } # 15 MB are millrace-iceberg
 status=0
 docker run --rm millrace version || status=$?
-[ "$status" != 125 ] || skip "the Docker engine can't run containers here" # 125: the engine's own failure, not the program's
+[ "$status" != 125 ] || cannot_run "the Docker engine can't run containers here" # 125: the engine's own failure, not the program's
 [ "$status" = 0 ]
 
 say "starting Kafka and MariaDB on the network of the containers"

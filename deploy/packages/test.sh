@@ -4,8 +4,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 say() { printf '\033[1m%s\033[0m\n' "== $*"; }
-skip() { printf 'SKIP: %s\n' "$*" >&2; exit 0; }
-[ "$(id -u)" = 0 ] || skip "only root can set up a system"
+cannot_run() { printf 'cannot run this test: %s\n' "$*" >&2; exit 1; }
+[ "$(id -u)" = 0 ] || cannot_run "only root can set up a system"
 hash debootstrap systemd-nspawn rpm || { echo "run make install-test-tools EXTRA=release" >&2; exit 1; }
 cache=${MILLRACE_CACHE:-$PWD/.cache}
 clean=$cache/debian.tar
@@ -53,7 +53,7 @@ for _ in $(seq 60); do
   init=$(pgrep -x -P "$container" systemd) && break # an earlier child only sets the container up
   sleep 0.5
 done
-[ -n "$init" ] || { tail -n 5 "$work/boot.log" >&2; skip "systemd-nspawn does not work here"; }
+[ -n "$init" ] || { tail -n 5 "$work/boot.log" >&2; cannot_run "systemd-nspawn does not work here"; }
 eventually inside systemctl is-active dbus
 
 # block SECTION LANGUAGE [PAGE] prints the code of a section of a page, by default of the tutorial.

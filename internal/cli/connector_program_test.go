@@ -15,7 +15,6 @@ import (
 
 // What `connector new` makes is right as it comes: its unit test passes, and `connector test` finds no fault.
 func TestNewConnectorIsRight(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	testkit.Integration(t, "downloads")
 	root, err := filepath.Abs("../..")

@@ -111,7 +111,7 @@ func (b *safeBuffer) take(t *testing.T, want string) string {
 
 // A function is built and started anew when its file changes, and the records go through it again. One that is wrong leaves the one before at work.
 func TestDevReloads(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "Python and Node.js")
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)

@@ -55,10 +55,9 @@ ln -s "$root/sdk/typescript/node_modules" sdk/typescript/
 sdk/typescript/node_modules/.bin/tsc --noCheck -p sdk/typescript`
 
 func TestReleasedSDKs(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	python, node := testkit.PythonWith(t, "grpc"), testkit.Program(t, "node")
-	for _, release := range []string{"304200e", "1ca0c546", "bbe71f0f", "bac1e0d2"} {
+	for _, release := range []string{"304200e", "1ca0c546", "bbe71f0f", "bac1e0d2", "c68b41e1"} {
 		t.Run(release, func(t *testing.T) {
 			dir := t.TempDir()
 			build := exec.CommandContext(t.Context(), "bash", "-c", buildReleased, "build", release, dir,

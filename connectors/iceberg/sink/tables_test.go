@@ -15,7 +15,6 @@ import (
 	"github.com/millrace/millrace/connectors/iceberg/icetest"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 // The library reads the tables here, since a process of DuckDB for each case would take too long.
@@ -43,7 +42,6 @@ func testTableCases(t *testing.T, format string, props map[string]string) {
 	}
 	defer reader.Close()
 	connectortest.Tables{
-		Slow: testkit.Slow,
 		Open: func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
 			k := &task{}
 			maps.Copy(tc.Config, config)

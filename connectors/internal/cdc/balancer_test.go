@@ -14,7 +14,6 @@ import (
 
 // A load balancer keeps the log's connection on the primary, and sends the connections of a reload to a late standby.
 func TestBalancerLeadsToStandby(t *testing.T) {
-	testkit.Slow(t)
 	primary, c := testkit.PostgresInstance(t), newCapture(t)
 	defer c.stop()
 	c.usePostgres(primary, "reader")

@@ -60,9 +60,6 @@ func TestFuzz(t *testing.T) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
-			if strings.HasSuffix(name, "-minimal") && *minutes == 0 {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			w.fuzz(t, start(t))
 		})

@@ -26,7 +26,7 @@ var bin string // the product as users get it
 
 func TestMain(m *testing.M) {
 	os.Exit(func() int {
-		if bin = os.Getenv("MILLRACE_BIN"); bin != "" || !testkit.IntegrationOn() {
+		if bin = os.Getenv(testkit.BuiltVariable); bin != "" || !testkit.IntegrationOn() {
 			return m.Run()
 		}
 		dir, err := os.MkdirTemp("", "millrace-fuzzsql-")

@@ -24,7 +24,6 @@ func behindProxy(t *testing.T, d *database) (*database, *connectortest.Proxy) {
 // TestAdoptionAndChanges starts from a backup, and then changes addresses, a route and the shared steps.
 // Nothing may write the untouched rows of the table big.
 func TestAdoptionAndChanges(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source := sourceServer(t, "postgres")(t)

@@ -232,9 +232,6 @@ func TestAdviceWorks(t *testing.T) {
 	t.Parallel()
 	for name, c := range allAdviceCases() {
 		t.Run(name, func(t *testing.T) {
-			if name != "emptied target" && name != "dropped column" {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			c.run(c.start(t))
 		})

@@ -84,9 +84,6 @@ func TestAnalytics(t *testing.T) {
 	for _, kind := range []string{"chdb", "iceberg", "files", "opensearch"} {
 		for _, start := range []string{"create", "change"} {
 			t.Run(kind+"/"+start, func(t *testing.T) {
-				if kind != "chdb" && kind != "files" || start != "create" {
-					testkit.Slow(t)
-				}
 				t.Parallel()
 				testAnalytics(t, kind, start == "change")
 			})

@@ -39,7 +39,6 @@ var applications = []application{
 // TestApplications copies each database with only --from and --to, while the application runs and the node is killed.
 func TestApplications(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	for _, app := range applications {
 		t.Run(app.name, app.copy)

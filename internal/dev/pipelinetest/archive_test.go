@@ -12,7 +12,6 @@ import (
 // Each setting keeps deleted rows. A repair leaves them, and corrects the damaged row beside them.
 func TestArchiveIsRepaired(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ source, steps, target, want string }{
 		"step":      {steps: `{mapping: 'op != "delete"'}`, want: "9 good"},

@@ -17,7 +17,6 @@ import (
 // pipeline has the name of its table.
 func TestRestoredCluster(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	const mask, witness = `{mapping: 'row.change("email", "*")'}`, "1 witness"
 	source, dir := postgresDatabase(t, "REPLICATION"), t.TempDir()
@@ -84,7 +83,6 @@ func TestRestoredCluster(t *testing.T) {
 
 // TestInterruptedChanges kills the node while a lock in the target holds up a reload, and a deletion.
 func TestInterruptedChanges(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	r := startCopy(t, postgresDatabase(t, "REPLICATION"), "",

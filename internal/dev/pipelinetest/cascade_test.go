@@ -28,7 +28,7 @@ func TestCascadeWithoutParentIndex(t *testing.T) {
 // Behind a step, each change must cost only its own rows, also where the log lacks them or they
 // have no key.
 func TestCompleteChanges(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source := sourceServer(t, "mariadb")(t)
 	warehouse, totals, n := newTarget(t, "clickhouse", source), newTarget(t, "postgres", source), startNode(t)

@@ -9,7 +9,7 @@ import (
 
 // TestChangesLoadLittle changes a pipeline. A reload would remove the rows that only the copies have.
 func TestChangesLoadLittle(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source := sourceServer(t, "postgres")(t)
 	first, second, n := newTarget(t, "postgres", source), newTarget(t, "postgres", source), startNode(t)

@@ -94,7 +94,6 @@ func TestRepairsAsk(t *testing.T) {
 // TestOlderDumpAsks restores a source, whose tables then have other identities and older rows.
 func TestOlderDumpAsks(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	const dump = `DROP TABLE IF EXISTS orders, notes;
 		CREATE TABLE orders (id int PRIMARY KEY, g int); INSERT INTO orders SELECT generate_series(1, %[1]d), 7;

@@ -50,9 +50,6 @@ func TestContext(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"postgres", "mariadb", "mysql"} {
 		t.Run(kind, func(t *testing.T) {
-			if kind != "postgres" {
-				testkit.Slow(t)
-			}
 			testContextOf(t, &recipeRun{source: sourceServer(t, kind)(t), node: startNode(t)})
 		})
 	}
@@ -148,7 +145,7 @@ func writeContexts(r *recipeRun) (want []string) {
 }
 
 func TestContextOfLargeTransactions(t *testing.T) {
-	eachRecipeEngine(t, "", func(t *testing.T, r *recipeRun) {
+	eachRecipeEngine(t, func(t *testing.T, r *recipeRun) {
 		const rows = 150_000
 		log := t.TempDir()
 		r.write("CREATE TABLE t (id int PRIMARY KEY)", contextTableSQL)
@@ -181,7 +178,7 @@ func TestContextOfLargeTransactions(t *testing.T) {
 }
 
 func TestContextInMongoDB(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	server := testkit.MongoDB(t)
 	t.Parallel()
 	db, n, log := server.Database(t), startNode(t), t.TempDir()
@@ -218,7 +215,7 @@ func TestContextInMongoDB(t *testing.T) {
 }
 
 func TestAuditedDeletesOfMongoDB(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	server := testkit.MongoDB(t)
 	t.Parallel()
 	db, n, log := server.Database(t), startNode(t), t.TempDir()

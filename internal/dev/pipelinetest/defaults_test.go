@@ -38,7 +38,6 @@ var addedColumns = map[string][][]string{
 
 // A row that is older than a column must equal a later row, whatever a format or a transform makes of the default.
 func TestAddedDefaults(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	registry := testkit.Registry(t, "", "").URL
@@ -56,9 +55,6 @@ func TestAddedDefaults(t *testing.T) {
 				"canal": {{}}, "json": {{"value.converter": "json"}}, "protobuf": {protobuf},
 				"canal-transformed": {{}, unwrap}, "protobuf-transformed": {protobuf, unwrap},
 			} {
-				if name != "json" && name != "protobuf" && os.Getenv(testkit.Incumbents) == "" {
-					continue
-				}
 				t.Run(name, func(t *testing.T) { n.checkAddedDefaults(t, name, newSource(t), tables, config[0], config[1]) })
 			}
 		})

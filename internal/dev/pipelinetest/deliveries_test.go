@@ -212,7 +212,7 @@ func TestFileVersions(t *testing.T) {
 }
 
 func TestFileVersionsWithKills(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for _, seed := range []uint64{2, cmp.Or(*onlySeed, 1+rand.Uint64N(1e6))} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -224,7 +224,7 @@ func TestFileVersionsWithKills(t *testing.T) {
 }
 
 func TestShortDeliveryAsks(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	n, first, second := startNode(t), postgresDatabase(t, ""), postgresDatabase(t, "")
 	const ageMS = 3000 // each wait begins before the source reads the delivery
@@ -262,7 +262,7 @@ func TestShortDeliveryAsks(t *testing.T) {
 }
 
 func TestFilteredCopiesOfDeliveriesAsk(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for name, shared := range map[string]string{"exact": "", "estimated": "{mapping: 'row.g >= 0'}, {function: paid}"} {
 		t.Run(name, func(t *testing.T) {
@@ -344,7 +344,7 @@ func runShortDeliveries(t *testing.T, sharedSteps string) {
 
 // The last 30 of 200 rows are all that a function keeps, and most groups of a sum.
 func TestCopiesBehindFunctionsAndSumsAsk(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	n, dir := startNode(t), t.TempDir()
 	kept, both, summed := postgresDatabase(t, ""), postgresDatabase(t, ""), postgresDatabase(t, "")
@@ -398,7 +398,7 @@ func TestCopiesBehindFunctionsAndSumsAsk(t *testing.T) {
 // A spreadsheet changes a file's encoding and rounds its long numbers. The edit for the encoding
 // must not let those numbers through.
 func TestEditKeepsRoundedNumbersOut(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for name, complete := range map[string]string{"rows": "", "complete": "complete: newest,"} {
 		t.Run(name, func(t *testing.T) {

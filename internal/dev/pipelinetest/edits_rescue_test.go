@@ -11,7 +11,7 @@ import (
 
 // A reload that keeps its source still corrects a copy, and ends the loss of the source's topic.
 func TestReloadRescuesBesideEvents(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source := postgresDatabase(t, "REPLICATION")
 	r := startEditRun(t, source, source.url())
@@ -36,7 +36,7 @@ func TestReloadRescuesBesideEvents(t *testing.T) {
 
 // A target that has joined without a load keeps getting changes when it asks for loads.
 func TestAddedOriginKeepsEvents(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source, trail := postgresDatabase(t, "REPLICATION"), t.TempDir()
 	r := startEditRun(t, source, source.url())

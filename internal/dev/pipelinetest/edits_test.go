@@ -94,9 +94,6 @@ func TestEditsKeepEvents(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"postgres", "mariadb"} {
 		t.Run(kind, func(t *testing.T) {
-			if kind != "postgres" {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			source := sourceServer(t, kind)(t)
 			r := startEditRun(t, source, source.url())
@@ -122,7 +119,7 @@ func TestEditsKeepEvents(t *testing.T) {
 }
 
 func TestNewSourceKeepsEvents(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source, second := postgresDatabase(t, "REPLICATION"), postgresDatabase(t, "REPLICATION")
 	execute(t, second.db, "CREATE TABLE orders (id int PRIMARY KEY, total int); INSERT INTO orders VALUES (-1, 1)")
@@ -139,7 +136,7 @@ func TestNewSourceKeepsEvents(t *testing.T) {
 
 // A source continues on a promoted replica. PostgreSQL's has no slot, so the status must report a gap.
 func TestMovedSourceKeepsEvents(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for _, kind := range []string{"mariadb", "postgres"} {
 		t.Run(kind, func(t *testing.T) {
@@ -169,7 +166,7 @@ func TestMovedSourceKeepsEvents(t *testing.T) {
 
 // A target at a new address gets a load, and a reload removes the records from before a mask.
 func TestNewDestinationAndPurge(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source := postgresDatabase(t, "REPLICATION")
 	r := startEditRun(t, source, source.url())
@@ -202,7 +199,7 @@ func TestNewDestinationAndPurge(t *testing.T) {
 
 // The changes of a table without a key reach targets of events while the table waits for a reload.
 func TestKeylessReloadKeepsEvents(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for _, kind := range []string{"postgres", "mariadb"} {
 		t.Run(kind, func(t *testing.T) {
@@ -244,7 +241,7 @@ func TestKeylessReloadKeepsEvents(t *testing.T) {
 
 // A reload replaces a sink whose repair is still open. The kept source must not wait for that repair.
 func TestReloadEndsOpenRepair(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source := postgresDatabase(t, "REPLICATION")
 	r := startEditRun(t, source, source.url())

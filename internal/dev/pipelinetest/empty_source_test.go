@@ -217,12 +217,14 @@ func (r emptySourceRun) keepBehindJoin() {
 func TestEmptySourceKeepsCopies(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	cases, kinds := []string{"postgres/join"}, []string{"postgres"}
-	if *fullMatrix {
-		cases = append(cases, "postgres/direct", "postgres/part", "postgres/keep", "mysql/direct", "mariadb/join",
-			"mongodb/direct", "mongodb/join")
-		kinds = append(kinds, "mysql", "clickhouse", "mongodb", "opensearch", "iceberg")
+	t.Run("one-target", func(t *testing.T) {
+		startEmptySource(t, "postgres", []string{"postgres"}, true).loseAllTables()
+	})
+	cases := []string{
+		"postgres/join", "postgres/direct", "postgres/part", "postgres/keep", "mysql/direct", "mariadb/join",
+		"mongodb/direct", "mongodb/join",
 	}
+	kinds := []string{"postgres", "mysql", "clickhouse", "mongodb", "opensearch", "iceberg"}
 	scenarios := map[string]func(emptySourceRun){
 		"direct": emptySourceRun.loseAllTables, "join": emptySourceRun.loseAllTables,
 		"part": emptySourceRun.loseJoinedTable, "keep": emptySourceRun.keepBehindJoin,

@@ -18,7 +18,7 @@ const ordersTable = "CREATE TABLE orders (id int PRIMARY KEY, total int); INSERT
 
 // TestPluginAndKafkaTargets sends changes to a plugin of Kafka Connect, and to Apache Kafka.
 func TestPluginAndKafkaTargets(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	flags, brokers, source := testkit.ConnectPlugins(t), testkit.Kafka(t), postgresDatabase(t, "REPLICATION")
 	r := tableRun{source: source, node: startNodeOf(t, &fleet.Fleet{Bin: bin, Dir: t.TempDir(), Args: flags})}

@@ -50,7 +50,6 @@ GRANT SELECT ON v, mine TO `+guest)
 
 func TestCutoverNamesChangedDefiners(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	source, target := mysqlSource(t, "mariadb", testkit.MariaDB(t)), newTarget(t, "mariadb", nil).sql
 	execute(t, source.db, "GRANT SHOW VIEW, TRIGGER, EXECUTE, EVENT ON "+source.name+".* TO "+source.user)

@@ -24,7 +24,6 @@ const fleetKeys, fleetUpdates = 200, 100
 // I4: each key stays in order while the workers of a function's instances come and go.
 func TestFunctionOnFleet(t *testing.T) {
 	testkit.Integration(t, "PostgreSQL")
-	testkit.Slow(t)
 	program := filepath.Join(t.TempDir(), "caller")
 	build(program, "testdata/caller")
 	const (

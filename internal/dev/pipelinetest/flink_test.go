@@ -50,8 +50,7 @@ func flinkColumns(kind string) []flinkColumn {
 
 // Flink's changelog of a topic adds up to the source's table, also behind a mask.
 func TestFlinkReadsTopics(t *testing.T) {
-	testkit.Slow(t)
-	eachRecipeEngine(t, "", func(t *testing.T, r *recipeRun) {
+	eachRecipeEngine(t, func(t *testing.T, r *recipeRun) {
 		defined, declared, shown, first, changes := "id int PRIMARY KEY", "id INT", "id", "", "id = id"
 		for i, c := range flinkColumns(r.source.kind) {
 			name := fmt.Sprint("c", i)

@@ -55,7 +55,6 @@ INSERT INTO keyed VALUES (0, 1), ('1960-01-01', 2), ('1970-01-01', 3), ('2024-01
 // The comparison expects the values that a format changes, and still finds other changes.
 func TestProofOfFormats(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	for _, kind := range []string{"mariadb", "postgres"} {
 		for _, format := range []string{"debezium-json", "avro", "schemaless", "json"} {

@@ -14,9 +14,6 @@ func TestTargetStepKeepsSchemas(t *testing.T) {
 	t.Parallel()
 	for _, format := range []string{"protobuf", "avro", "json-schema", "debezium-json"} {
 		t.Run(format, func(t *testing.T) {
-			if format != "protobuf" {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			source := postgresDatabase(t, "REPLICATION")
 			r := tableRun{startNode(t), source, newTarget(t, "postgres", source)}

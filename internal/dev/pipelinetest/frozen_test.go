@@ -12,7 +12,7 @@ import (
 
 // The status names the process that locks a directory, and the pipeline continues when it has ended.
 func TestFrozenWorkerLocksDirectory(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for _, scheme := range []string{"file", "audit"} {
 		t.Run(scheme, func(t *testing.T) {

@@ -17,7 +17,6 @@ import (
 // The status of a function target accounts for all changes that wait for it.
 func TestFunctionTargetBacklog(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	var calls atomic.Int64
 	var fails atomic.Bool

@@ -2,7 +2,6 @@ package pipelinetest
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -31,18 +30,14 @@ targets:
     when: "'status' in changed && row.total > 1000"
 `
 
-// TestFunctionsAndEvents runs one pipeline with functions, a join and four targets of events. CI runs
-// the first case.
+// TestFunctionsAndEvents runs one pipeline with functions, a join and four targets of events.
 func TestFunctionsAndEvents(t *testing.T) {
 	testkit.Integration(t, "database servers, Python and Node.js")
 	t.Parallel()
-	for i, c := range [][4]string{
+	for _, c := range [][4]string{
 		{"mariadb", "clickhouse", "python", "go"}, {"postgres", "postgres", "go", "typescript"},
 	} {
 		t.Run(c[0], func(t *testing.T) {
-			if i > 0 && os.Getenv(testkit.Incumbents) == "" {
-				t.Skip("SKIP: make test-slow runs this case")
-			}
 			source := sourceServer(t, c[0])(t)
 			runShop(t, source, newTarget(t, c[1], source), c[2], c[3])
 		})

@@ -33,7 +33,6 @@ const loginRequest = "login"
 // notices changes, without a barrier.
 func TestIdleCost(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	for name, run := range map[string]func(*testing.T){
 		"postgres":  func(t *testing.T) { idleCostOfPostgres(t, true) },

@@ -13,7 +13,6 @@ import (
 // TestInstalledApplications moves real applications into the schemas of their own installers.
 func TestInstalledApplications(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	for _, c := range []struct{ name, from, to string }{
 		{"roundcube", "mariadb", "postgres"},
 		{"mlflow", "mysql", "postgres"},

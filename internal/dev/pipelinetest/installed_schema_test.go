@@ -73,7 +73,6 @@ func (m move) expectRefusal(args []string, texts ...string) {
 }
 
 func TestInstalledSchemaInPostgres(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source, target := installedEnds(t, "mariadb", "postgres")
@@ -122,7 +121,6 @@ UPDATE Users SET active=0; UPDATE words SET list='c'; UPDATE posts SET editor=9;
 // TestInstalledSchemaInMariaDB starts with a generated schema, whose records stay in the target.
 func TestInstalledSchemaInMariaDB(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	source, target := installedEnds(t, "postgres", "mariadb")
 	execute(t, source.db, `
 CREATE TABLE jobs (id uuid PRIMARY KEY, n serial, done bool, data json, at timestamptz, secret text);
@@ -174,7 +172,7 @@ ALTER TABLE jobs ADD note text DEFAULT 'n'; INSERT INTO jobs (id, n, done) VALUE
 }
 
 func TestStatusNamesUnprotectedSchema(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	source, target := installedEnds(t, "mariadb", "postgres")
 	execute(t, source.db, "CREATE TABLE a (id int PRIMARY KEY, n int); CREATE TABLE b LIKE a; CREATE TABLE c LIKE a")
 	execute(t, target.db, "CREATE TABLE a (id int PRIMARY KEY, n int NOT NULL DEFAULT 1)")

@@ -10,7 +10,7 @@ import (
 
 // The changes that meet the empty state of an added or edited join keep their operation and order.
 func TestEventsOutlastAnEditedJoin(t *testing.T) {
-	eachRecipeEngine(t, "", func(t *testing.T, r *recipeRun) {
+	eachRecipeEngine(t, func(t *testing.T, r *recipeRun) {
 		events, url := httpInbox(t)
 		r.write("CREATE TABLE users (id int PRIMARY KEY, email text, note text)",
 			"CREATE TABLE orders (id int PRIMARY KEY, buyer int, n int)",

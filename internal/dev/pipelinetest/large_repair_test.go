@@ -15,13 +15,12 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
-var repairRows = flag.Int("pipelinetest.rows", 5_000_000, "rows of TestRepairMovesLittle")
+var repairRows = flag.Int("pipelinetest.rows", 1_000_000, "rows of TestRepairMovesLittle")
 
 // TestRepairMovesLittle loses the log while 0.1 % of a large table changes, and keeps writing during
 // the repair. It logs the times and the memory, but judges only the work.
 func TestRepairMovesLittle(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	for _, c := range []struct{ name, kind, steps, text string }{
 		{"postgres", "postgres", "", "s"},
 		{"mysql", "mysql", "", "s"},

@@ -16,7 +16,7 @@ import (
 // A target's types and layout are checked, applied, changed and removed. The source logs no old
 // values, and its changes move rows between partitions.
 func TestLayout(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for _, kind := range []string{"chdb", "iceberg"} {
 		t.Run(kind, func(t *testing.T) {

@@ -90,8 +90,8 @@ var (
 // lifePipeline carries scenarios that need the same config.
 type lifePipeline struct {
 	name string
-	// usual are the targets of a run without -pipelinetest.all. only limits all runs to one target.
-	usual, only string
+	// sample has the targets of TestLifecycleSample. only limits all runs to one target.
+	sample, only string
 	// before edits the first spec. If after is set, it edits the spec of an apply, which is the event.
 	before, after func(spec *api.PipelineSpec, schema string)
 	scenarios     []lifeScenario
@@ -102,7 +102,7 @@ type lifePipeline struct {
 const everyTarget = "postgres mariadb clickhouse iceberg opensearch"
 
 var lifePipelines = []lifePipeline{
-	{name: "mirror", usual: everyTarget + " mongodb", scenarios: []lifeScenario{
+	{name: "mirror", sample: everyTarget + " mongodb", scenarios: []lifeScenario{
 		{name: "add-column", change: addColumn},
 		{name: "rename-column", change: statements{"ALTER TABLE {t} RENAME COLUMN extra TO renamed"}},
 		{name: "drop-column", change: statements{"ALTER TABLE {t} DROP COLUMN extra"}},
@@ -124,7 +124,7 @@ var lifePipelines = []lifePipeline{
 			prepare: statements{"ALTER TABLE {t} REPLICA IDENTITY FULL", ""},
 		},
 	}},
-	{name: "blocked-retype", usual: "postgres", only: "postgres", scenarios: []lifeScenario{
+	{name: "blocked-retype", sample: "postgres", only: "postgres", scenarios: []lifeScenario{
 		{name: "blocked-retype", change: retype("label", "text"), intervene: (*lifeRun).admitToView},
 	}},
 	{name: "history", before: shape("history"), scenarios: []lifeScenario{
@@ -134,7 +134,7 @@ var lifePipelines = []lifePipeline{
 		{name: "history-truncate", change: truncate, past: []int{1, 4, 20}},
 		{name: "history-recreate", change: recreate, past: []int{1, 4, 20}},
 	}},
-	{name: "dropping", usual: "mariadb clickhouse", before: droppingHistory, scenarios: []lifeScenario{
+	{name: "dropping", sample: "mariadb clickhouse", before: droppingHistory, scenarios: []lifeScenario{
 		{name: "history-swap", sources: []string{"", "_b"}, change: swapNames, past: []int{1, 4}, pastIn: "_b"},
 	}},
 	{name: "soft-delete", before: shape("soft-delete"), scenarios: []lifeScenario{
@@ -147,17 +147,17 @@ var lifePipelines = []lifePipeline{
 	changeOfShape("soft-delete", "history", "", 4),
 	changeOfShape("mirror", "history", ""),
 	changeOfShape("mirror", "soft-delete", ""),
-	{name: "shards", usual: "mariadb iceberg", before: mergeShards, scenarios: []lifeScenario{
+	{name: "shards", sample: "mariadb iceberg", before: mergeShards, scenarios: []lifeScenario{
 		{name: "shard-add-column", sources: shards, change: statements{"ALTER TABLE {t}_s1 ADD added int DEFAULT 7"}},
 		{name: "shard-truncate", sources: shards, change: statements{strings.ReplaceAll(truncate[0], "{t}", "{t}_s1")}},
 		{name: "shard-recreate", sources: shards, change: statements{strings.ReplaceAll(recreate[0], "{t}", "{t}_s1")}},
 		{name: "shard-drop", sources: shards, change: statements{"DROP TABLE {t}_s2"}, past: []int{20}, pastOf: "_s2"},
 	}},
 	{name: "add-shard-column", after: mergeShards, scenarios: []lifeScenario{{name: "add-shard-column"}}},
-	{name: "restored", usual: "postgres clickhouse", scenarios: []lifeScenario{
+	{name: "restored", sample: "postgres clickhouse", scenarios: []lifeScenario{
 		{name: "restored", act: (*lifeRun).restoreSource, intervene: (*lifeRun).acceptRestore, past: []int{20}},
 	}},
-	{name: "remove-column", usual: "postgres opensearch", after: removeExtra, scenarios: []lifeScenario{
+	{name: "remove-column", sample: "postgres opensearch", after: removeExtra, scenarios: []lifeScenario{
 		{name: "remove-column", removed: "extra"},
 	}},
 	{
@@ -166,10 +166,10 @@ var lifePipelines = []lifePipeline{
 	},
 }
 
-func changeOfShape(from, to, usual string, past ...int) lifePipeline {
+func changeOfShape(from, to, sample string, past ...int) lifePipeline {
 	name := from + "-to-" + to
 	return lifePipeline{
-		name: name, usual: usual, before: shape(from), after: shape(to),
+		name: name, sample: sample, before: shape(from), after: shape(to),
 		scenarios: []lifeScenario{{name: name, past: past}},
 	}
 }

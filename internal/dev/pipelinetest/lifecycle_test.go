@@ -24,20 +24,24 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
 )
 
-var (
-	fullMatrix = flag.Bool("pipelinetest.all", os.Getenv(testkit.Incumbents) != "", "run all life-cycle cases")
-	logFolder  = flag.String("pipelinetest.logs", "", "keep the node's log of each life-cycle run in this folder")
-)
+var logFolder = flag.String("pipelinetest.logs", "", "keep the node's log of each life-cycle run in this folder")
 
 var lifeTargets = []string{"postgres", "mysql", "mariadb", "clickhouse", "iceberg", "opensearch", "mongodb"}
 
-// usualKills is the number of kills without -pipelinetest.all. With it, a kill follows each event.
-const usualKills = 2
+// sampleKills is the number of kills in a sample. In the full table, a kill follows each event.
+const sampleKills = 2
+
+// lifeMode says how the scenarios run.
+type lifeMode struct {
+	crash bool
+	// sample selects a few targets for each pipeline, and runs all pipelines on one node.
+	sample bool
+}
 
 // TestLifecycle has the subtests SOURCE/MODE/SCENARIO/TARGET. Only the selected ones cause work,
 // for example with
 //
-//	-run 'Lifecycle/postgres/calm/swap|recreate/clickhouse' -pipelinetest.all
+//	-run 'Lifecycle/postgres/calm/swap|recreate/clickhouse'
 //
 // In the mode crash, the node is killed after the events, at moments that -pipelinetest.seed
 // chooses.
@@ -46,14 +50,19 @@ func TestLifecycle(t *testing.T) {
 	t.Parallel()
 	for _, source := range []string{"postgres", "mysql"} {
 		for _, mode := range []string{"calm", "crash"} {
-			if *fullMatrix || source == "postgres" && mode == "crash" {
-				t.Run(source+"/"+mode, func(t *testing.T) {
-					t.Parallel()
-					runLifecycle(t, source, mode == "crash")
-				})
-			}
+			t.Run(source+"/"+mode, func(t *testing.T) {
+				t.Parallel()
+				runLifecycle(t, source, lifeMode{crash: mode == "crash"})
+			})
 		}
 	}
+}
+
+// TestLifecycleSample runs a sample of the scenarios on one node, so that each kill hits many pipelines.
+func TestLifecycleSample(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	runLifecycle(t, "postgres", lifeMode{crash: true, sample: true})
 }
 
 // lifeCase is a scenario in one target.
@@ -81,9 +90,9 @@ type lifeRun struct {
 	lastWait error
 }
 
-func (p *lifePipeline) runsOn(kind string) bool {
-	if !*fullMatrix {
-		return slices.Contains(strings.Fields(p.usual), kind)
+func (p *lifePipeline) runsOn(kind string, mode lifeMode) bool {
+	if mode.sample {
+		return slices.Contains(strings.Fields(p.sample), kind)
 	}
 	if kind == "mongodb" && p.beyondMirror() {
 		return false
@@ -107,12 +116,12 @@ func (p *lifePipeline) beyondMirror() bool {
 
 // selectCases starts a subtest for each case. Those that -run selects wait for the parent, and
 // report their verdicts.
-func selectCases(t *testing.T, p *lifePipeline) *lifeRun {
+func selectCases(t *testing.T, p *lifePipeline, mode lifeMode) *lifeRun {
 	r := &lifeRun{lifePipeline: p}
 	for i := range p.scenarios {
 		s := &p.scenarios[i]
 		for _, kind := range lifeTargets {
-			if !p.runsOn(kind) {
+			if !p.runsOn(kind, mode) {
 				continue
 			}
 			t.Run(s.name+"/"+kind, func(t *testing.T) {
@@ -126,10 +135,10 @@ func selectCases(t *testing.T, p *lifePipeline) *lifeRun {
 	return r
 }
 
-func runLifecycle(t *testing.T, sourceKind string, crash bool) {
+func runLifecycle(t *testing.T, sourceKind string, mode lifeMode) {
 	var runs []*lifeRun
 	for i := range lifePipelines {
-		if r := selectCases(t, &lifePipelines[i]); len(r.cases) > 0 {
+		if r := selectCases(t, &lifePipelines[i], mode); len(r.cases) > 0 {
 			runs = append(runs, r)
 		}
 	}
@@ -137,9 +146,9 @@ func runLifecycle(t *testing.T, sourceKind string, crash bool) {
 		return
 	}
 	// A kill restarts all tasks of its node. With all cases, that would take minutes on a shared node.
-	perNode := len(runs)
-	if *fullMatrix {
-		perNode = 1
+	perNode := 1
+	if mode.sample {
+		perNode = len(runs)
 	}
 	newSource, targets := sourceServer(t, sourceKind), map[string]target{}
 	random := rand.New(rand.NewPCG(cmp.Or(*onlySeed, 1), 0))
@@ -148,14 +157,14 @@ func runLifecycle(t *testing.T, sourceKind string, crash bool) {
 			r.source, r.targets = newSource(t), targets
 			r.prepare(t)
 		}
-		runOnOneNode(t, group, crash, random)
+		runOnOneNode(t, group, mode, random)
 	}
 }
 
 // runOnOneNode takes pipelines from their first apply to their verdicts.
-func runOnOneNode(t *testing.T, runs []*lifeRun, crash bool, random *rand.Rand) {
+func runOnOneNode(t *testing.T, runs []*lifeRun, mode lifeMode, random *rand.Rand) {
 	// With many tasks, a busy machine would lose the default lease. A restart waits for the lease.
-	lease := map[bool]string{true: "10000", false: "20000"}[crash]
+	lease := map[bool]string{true: "10000", false: "20000"}[mode.crash]
 	n := startNodeOf(t, &fleet.Fleet{Bin: bin, Dir: t.TempDir(), Args: []string{"--lease-ms", lease}})
 	defer func() {
 		n.Kill()
@@ -173,7 +182,7 @@ func runOnOneNode(t *testing.T, runs []*lifeRun, crash bool, random *rand.Rand) 
 		r.attachAndWrite()
 	}
 	waitForAll(runs)
-	causeEvents(runs, crash, random)
+	causeEvents(runs, mode, random)
 	for _, r := range runs {
 		for _, c := range r.cases {
 			if c.intervene != nil && c.setback == nil {
@@ -342,7 +351,7 @@ func (r *lifeRun) attachAndWrite() {
 }
 
 // causeEvents runs the events in a random order. With crash, kills are spread evenly among them.
-func causeEvents(runs []*lifeRun, crash bool, random *rand.Rand) {
+func causeEvents(runs []*lifeRun, mode lifeMode, random *rand.Rand) {
 	type event struct {
 		*lifeRun
 		s *lifeScenario
@@ -353,10 +362,10 @@ func causeEvents(runs []*lifeRun, crash bool, random *rand.Rand) {
 			events = append(events, event{r, s})
 		}
 	}
-	kills := usualKills
 	random.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
-	if *fullMatrix {
-		kills = len(events)
+	kills := len(events)
+	if mode.sample {
+		kills = sampleKills
 	}
 	for i, e := range events {
 		e.execute(e.s.change, e.s.table())
@@ -366,7 +375,7 @@ func causeEvents(runs []*lifeRun, crash bool, random *rand.Rand) {
 		if e.after != nil {
 			e.fail(e.s, e.apply(e.after))
 		}
-		if !crash || (i+1)*kills/len(events) == i*kills/len(events) {
+		if !mode.crash || (i+1)*kills/len(events) == i*kills/len(events) {
 			continue
 		}
 		// Events take from milliseconds to a second. A wait makes a PostgreSQL source look for DDL at

@@ -11,7 +11,6 @@ import (
 // TestBlockerIsNamed lets a report block a schema change of a copy. A user of MySQL or MariaDB
 // first needs the privilege that the status asks for.
 func TestBlockerIsNamed(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for _, kind := range []string{"postgres", "mariadb", "mysql"} {

@@ -15,7 +15,6 @@ import (
 // TestProofBehindMasks has tables of all types that are large enough for predictions and checksums.
 func TestProofBehindMasks(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	for _, kind := range []string{"postgres", "mariadb"} {
 		t.Run(kind, func(t *testing.T) {
 			r := startMaskProof(t, sourceServer(t, kind)(t))

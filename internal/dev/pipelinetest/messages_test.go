@@ -39,7 +39,7 @@ func committedMessages(t *testing.T, cluster kafka.Config, topic string) (messag
 
 // Two readers rebuild a table from a compacted topic: one by the guide's rule, and another pipeline.
 func TestTruncationInAllPartitions(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	brokers, topic, source := testkit.Kafka(t), testkit.UniqueName("rates"), postgresDatabase(t, "REPLICATION")
 	n, copied := startNode(t), newTarget(t, "postgres", source)
@@ -93,7 +93,7 @@ func TestTruncationInAllPartitions(t *testing.T) {
 
 // A shared step's key reaches all targets of events through a mask, and does not disturb a copy.
 func TestKeyOfSharedStep(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source := postgresDatabase(t, "REPLICATION")
 	n, copied := startNode(t), newTarget(t, "postgres", source)
@@ -123,7 +123,7 @@ func TestKeyOfSharedStep(t *testing.T) {
 }
 
 func TestURLsArriveAsWritten(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	const written = "/a%2Fb/c+d;e?z=a+b&flag&a=1&a=%2f&user=bob&ids[]=1;2"
 	var requested sync.Map

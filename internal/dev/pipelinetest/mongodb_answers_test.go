@@ -101,7 +101,7 @@ const mongoMigration = `
 {"createIndexes":"later","indexes":[{"name":"u","key":{"u":1},"unique":true}]}`
 
 func TestMongoDBForApplication(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	key := filepath.Join(t.TempDir(), "key")
 	check(t, os.WriteFile(key, []byte("0123456789"), 0o600))
 	server := testkit.MongoInstance(t, "keyFile="+key)
@@ -146,7 +146,7 @@ func TestMongoDBForApplication(t *testing.T) {
 }
 
 func TestMongoDBInSearch(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	server, search := testkit.MongoDB(t), testkit.Search(t, "opensearch")
 	t.Parallel()
 	n, db, prefix := startNode(t), server.Database(t), search.Prefix(t)

@@ -121,11 +121,8 @@ func mongoURL(t *testing.T, server testkit.Mongo, db *mongo.Database) string {
 func TestMongoDB(t *testing.T) {
 	server, ctx := testkit.MongoDB(t), t.Context()
 	t.Parallel()
-	db, kinds := server.Database(t), []string{"postgres", "mysql", "clickhouse", "opensearch"}
+	db, kinds := server.Database(t), []string{"postgres", "mysql", "clickhouse", "opensearch", "mariadb", "iceberg"}
 	targets := []target{newChangeLog(t, db.Name())}
-	if os.Getenv(testkit.Incumbents) != "" {
-		kinds = append(kinds, "mariadb", "iceberg")
-	}
 	for _, kind := range kinds {
 		targets = append(targets, newTarget(t, kind, &database{name: db.Name()}))
 	}
@@ -166,7 +163,7 @@ func TestMongoDB(t *testing.T) {
 
 // Two collections merge as shards. One of them is dropped in a part of the oplog that the server discards.
 func TestMongoDBShardsAndLostOplog(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	server, ctx := testkit.MongoInstance(t, "oplogSize=1", "syncdelay=1"), t.Context()
 	t.Parallel()
 	db, tg, filler := server.Database(t), newTarget(t, "postgres", nil), server.Database(t).Collection("filler")
@@ -216,7 +213,7 @@ func TestMongoDBShardsAndLostOplog(t *testing.T) {
 
 // MongoDB does not enforce the length that the source declares for _id.
 func TestLongMongoDBKey(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	server := testkit.MongoDB(t)
 	t.Parallel()
 	d := documents{startNode(t), server.Database(t), []target{newTarget(t, "postgres", nil)}}

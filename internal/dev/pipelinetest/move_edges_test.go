@@ -10,7 +10,7 @@ import (
 
 // MariaDB cuts digits of a second off, and the others round.
 func TestInstalledSchemaWithShorterTimes(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	create := func(t *testing.T, d *database, few, more int) {
 		moment := "datetime"
 		if d.isPostgres() {
@@ -46,7 +46,7 @@ func TestInstalledSchemaWithShorterTimes(t *testing.T) {
 }
 
 func TestReadyClosesDroppedDefiners(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	testkit.Program(t, "pg_dump")
 	guest := postgresDatabase(t, "").user
 	source, target := postgresDatabase(t, "REPLICATION"), postgresDatabase(t, "")

@@ -28,7 +28,6 @@ type program interface {
 // TestMovedApplications copies each application under writes, cuts over, and uses it on the copy.
 func TestMovedApplications(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	for name, app := range map[string]func(*testing.T) program{
 		"gitea":   func(t *testing.T) program { return gitea{t, t.TempDir()} },
 		"redmine": func(t *testing.T) program { return redmine{t} },

@@ -18,7 +18,7 @@ import (
 )
 
 // bin is the program millrace. millrace-iceberg is in the same folder.
-var bin = os.Getenv("MILLRACE_BIN")
+var bin = os.Getenv(testkit.BuiltVariable)
 
 func TestMain(m *testing.M) {
 	if bin == "" && testkit.IntegrationOn() {

@@ -10,7 +10,6 @@ import (
 
 // TestNotifications follows a new user from a failing plan to the messages of a mail and a chat.
 func TestNotifications(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source := sourceServer(t, "postgres")(t)

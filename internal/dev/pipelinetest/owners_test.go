@@ -34,11 +34,8 @@ func (n node) refusesOwned(text, owner string) (takeOver string) {
 func TestTablesHaveOneOwner(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	for i, kind := range []string{"postgres", "mariadb", "clickhouse", "chdb", "mongodb", "opensearch", "iceberg"} {
+	for _, kind := range []string{"postgres", "mariadb", "clickhouse", "chdb", "mongodb", "opensearch", "iceberg"} {
 		t.Run(kind, func(t *testing.T) {
-			if i > 0 {
-				testkit.Slow(t)
-			}
 			servers := &switchServers{t: t}
 			shop, billing := servers.source("postgres"), servers.source("postgres")
 			if kind == "mongodb" {
@@ -111,11 +108,8 @@ const ownedOrders = "CREATE TABLE orders (id int PRIMARY KEY, v int NOT NULL); I
 func TestCutoverClosesTheTarget(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	for i, kind := range []string{"postgres", "mariadb"} {
+	for _, kind := range []string{"postgres", "mariadb"} {
 		t.Run(kind, func(t *testing.T) {
-			if i > 0 {
-				testkit.Slow(t)
-			}
 			servers := &switchServers{t: t}
 			old, moved, n := servers.source(kind), servers.target(kind), startNode(t)
 			file := func(keys string) string { return fileOf("p", old, moved.url(), "for: application, "+keys) }
@@ -152,7 +146,7 @@ func TestCutoverClosesTheTarget(t *testing.T) {
 }
 
 func TestSwitchBackAndForth(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	servers := &switchServers{t: t}
 	from, to, n := servers.source("postgres"), servers.source("postgres"), startNode(t)
@@ -173,7 +167,7 @@ func TestSwitchBackAndForth(t *testing.T) {
 }
 
 func TestNewLeaderFinishesCutover(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for name, clientDies := range map[string]bool{"alone": true, "with the client": false} {
 		t.Run(name, func(t *testing.T) {
@@ -210,7 +204,7 @@ func TestNewLeaderFinishesCutover(t *testing.T) {
 
 // Only the target knows of the cut-over here, as after the restore of an older cluster.
 func TestSinkWithItsStateObeysTheRecord(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	servers := &switchServers{t: t}
 	old, moved, n := servers.source("postgres"), servers.target("postgres"), startNode(t)

@@ -31,7 +31,7 @@ func writeShopFile(t *testing.T, format string, args ...any) string {
 
 // Each kind of target can have char(n) without its padding, and the comparison expects that.
 func TestTrimmedCopies(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for name, c := range map[string]struct{ kinds, steps, config, note string }{
 		"plain":    {kinds: "chdb iceberg files opensearch mysql postgres", note: "char(n) in public.line.codes."},
@@ -84,7 +84,7 @@ func TestTrimmedCopies(t *testing.T) {
 
 // Updates, deletes and key changes find their rows by a padded key, whichever form the copy has.
 func TestPaddedKeys(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	const mask = `{mapping: 'row.change("l_comment", "x")'}`
 	for name, steps := range map[string]string{"plain": "", "steps": mask + ", {function: mask-comments}"} {
@@ -141,7 +141,7 @@ func requireTrimmed(t *testing.T, tg target) {
 
 // A copy of the release bac1e0d2 keeps its padding and its views until the user follows the status.
 func TestPaddedCopyOfRelease(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	release := filepath.Join(os.Getenv("MILLRACE_CACHE"), "millrace-bac1e0d2")
 	if _, err := os.Stat(release); err != nil {
@@ -191,7 +191,7 @@ func TestPaddedCopyOfRelease(t *testing.T) {
 
 // The plan names the columns whose comparisons differ, and its remedies give the source's answers.
 func TestRemediesForAnswers(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	pg, my, n := postgresDatabase(t, "REPLICATION"), mysqlSource(t, "mysql", testkit.MySQL(t)), startNode(t)
 	house, files := newTarget(t, "chdb", my), newTarget(t, "files", my)

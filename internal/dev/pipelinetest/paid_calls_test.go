@@ -37,7 +37,6 @@ func (n node) deployPaid(name string) *paidService {
 
 func TestPlannedCallsAreTheRealOnes(t *testing.T) {
 	testkit.Integration(t, "database servers and Python")
-	testkit.Slow(t)
 	t.Parallel()
 	source, n := sourceServer(t, "postgres")(t), startNode(t)
 	execute(t, source.db, `CREATE TABLE orders (id int PRIMARY KEY, v int); CREATE TABLE users (LIKE orders INCLUDING ALL);
@@ -103,7 +102,6 @@ func TestPlannedCallsAreTheRealOnes(t *testing.T) {
 // TestQueuedChangesArrive changes the definition, waits and cuts over, each while a table queues.
 func TestQueuedChangesArrive(t *testing.T) {
 	testkit.Integration(t, "database servers and Python")
-	testkit.Slow(t)
 	t.Parallel()
 	source, n := sourceServer(t, "postgres")(t), startNode(t)
 	tg, service := newTarget(t, "postgres", source), n.deployPaid("f")

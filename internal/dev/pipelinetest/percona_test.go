@@ -15,7 +15,7 @@ import (
 
 // TestPerconaSchemaChange runs pt-online-schema-change on a parent table and its child while both get writes.
 func TestPerconaSchemaChange(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	source := sourceServer(t, "mariadb")(t)
 	tg, tool, n := newTarget(t, "postgres", source), unpack(t, "percona")+"/bin/pt-online-schema-change", startNode(t)
 	execute(t, source.db, `CREATE TABLE orders (id int PRIMARY KEY, v int, price decimal(9,2))

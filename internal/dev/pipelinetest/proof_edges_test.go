@@ -55,7 +55,6 @@ targets:
 // The tables need several batches, a part on the disk, a second start, or have failing rows.
 func TestProofEdges(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	source, copied := postgresDatabase(t, "REPLICATION"), postgresDatabase(t, "")
 	r := &proofRun{node: startNode(t)}

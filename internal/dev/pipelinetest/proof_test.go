@@ -106,20 +106,13 @@ var proofDamages = []damage{
 func TestProofThroughSteps(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	for source, targets := range map[string]string{"postgres": "clickhouse", "mariadb": "postgres"} {
-		if os.Getenv(testkit.Incumbents) != "" {
-			targets = "postgres,mariadb,clickhouse,chdb,opensearch"
-		}
+	const targets = "postgres,mariadb,clickhouse,chdb,opensearch"
+	for _, source := range []string{"postgres", "mariadb"} {
 		t.Run(source, func(t *testing.T) {
-			if source != "mariadb" && *proofTargets == "" {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			r := startProof(t, sourceServer(t, source)(t), strings.Split(cmp.Or(*proofTargets, targets), ","))
 			r.checkEqual()
-			if len(r.targets) > 1 { // not in CI, where it takes minutes
-				r.checkUnderWrites()
-			}
+			r.checkUnderWrites()
 			r.checkDamage()
 			r.awaitStatus("shop", "that a function makes of it:", ".note_lengths")
 			plan := r.pipeline("plan", "-f", "-")

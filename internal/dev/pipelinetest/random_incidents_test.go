@@ -59,7 +59,6 @@ func TestRandomIncidents(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	if *minutes == 0 && *onlySeed == 0 {
-		testkit.Slow(t)
 		runIncidents(t, "postgres", 1, 5)
 		return
 	}

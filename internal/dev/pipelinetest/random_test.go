@@ -35,15 +35,9 @@ type scenario struct {
 }
 
 var fixedScenarios = map[string][]scenario{
-	"mysql":    {{"postgres", "canal-json", 1}},
-	"postgres": {{"clickhouse", "canal-json", 6}},
-}
-
-// slowScenarios follow the fixed ones in make test-all.
-var slowScenarios = map[string][]scenario{
-	"mysql":    {{"iceberg", "avro", 2}},
+	"mysql":    {{"postgres", "canal-json", 1}, {"iceberg", "avro", 2}},
 	"mariadb":  {{"mysql+opensearch", "debezium-json", 27}},
-	"postgres": {{"mariadb", "protobuf", 5}},
+	"postgres": {{"clickhouse", "canal-json", 6}, {"mariadb", "protobuf", 5}},
 }
 
 func TestRandom(t *testing.T) {
@@ -51,9 +45,6 @@ func TestRandom(t *testing.T) {
 	t.Parallel()
 	for kind := range strings.SplitSeq(*sourceList, ",") {
 		t.Run(kind, func(t *testing.T) {
-			if len(fixedScenarios[kind]) == 0 && *minutes == 0 && *onlySeed == 0 {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			newSource := sourceServer(t, kind)
 			for s := range scenarios(kind) {
@@ -65,9 +56,6 @@ func TestRandom(t *testing.T) {
 
 func scenarios(source string) iter.Seq[scenario] {
 	if *minutes == 0 && *onlySeed == 0 {
-		if os.Getenv(testkit.Incumbents) != "" {
-			return slices.Values(slices.Concat(fixedScenarios[source], slowScenarios[source]))
-		}
 		return slices.Values(fixedScenarios[source])
 	}
 	targets := strings.Split(cmp.Or(*targetList, strings.Join(targetKinds, ",")), ",")

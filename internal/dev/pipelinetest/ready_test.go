@@ -50,7 +50,6 @@ DROP POLICY IF EXISTS seen ON lines; CREATE POLICY seen ON lines USING (@>0);`
 func withFormula(script, formula string) string { return strings.ReplaceAll(script, "@", formula) }
 
 func TestReadyMeansEqualAnswers(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	testkit.Program(t, "pg_dump")
 	t.Parallel()
@@ -96,7 +95,6 @@ CREATE MATERIALIZED VIEW days AS SELECT at::date::text AS day FROM lines`)
 // The copies are in another schema, and the user creates the other objects.
 func TestReadyWithTranslatedSchema(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	guest := postgresDatabase(t, "").user
 	source, target := postgresDatabase(t, "REPLICATION"), postgresDatabase(t, "")
@@ -128,7 +126,6 @@ CREATE TABLE notes (id serial PRIMARY KEY, line int, m mood DEFAULT 'calm' CHECK
 
 func TestReadyFromMariaDBToMySQL(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	source, target := mysqlSource(t, "mariadb", testkit.MariaDB(t)), newTarget(t, "mysql", nil).sql
 	const objects = `CREATE OR REPLACE VIEW totals AS SELECT @ AS total, 'a  B' AS label FROM items WHERE s<>'x';
@@ -169,9 +166,6 @@ func TestCopyKeepsCollations(t *testing.T) {
 	servers := map[string]func(testing.TB) testkit.Server{"mariadb": testkit.MariaDB, "mysql": testkit.MySQL}
 	for _, way := range [][2]string{{"mariadb", "mariadb"}, {"mysql", "mariadb"}, {"mariadb", "mysql"}} {
 		t.Run(way[0]+"-"+way[1], func(t *testing.T) {
-			if way[0] != way[1] {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			source, target := mysqlSource(t, way[0], servers[way[0]](t)), newTarget(t, way[1], nil).sql
 			const older = "CREATE TABLE older (id int PRIMARY KEY, city text)"

@@ -85,7 +85,6 @@ func TestRecentChangesAreChecked(t *testing.T) {
 			t.Parallel()
 			var targets []target
 			if kind == "postgres" {
-				testkit.Slow(t)
 				targets = append(targets, newMongoTarget(t))
 				for _, other := range []string{"mariadb", "clickhouse", "opensearch"} {
 					targets = append(targets, newTarget(t, other, nil))
@@ -125,7 +124,7 @@ func TestRecentChangesAreChecked(t *testing.T) {
 }
 
 func TestRecentDocumentsAreChecked(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	server, spoiled := testkit.MongoDB(t), newTarget(t, "postgres", nil)
 	d := documents{node: startNode(t), db: server.Database(t)}

@@ -9,7 +9,7 @@ import (
 )
 
 func TestRecipeAudit(t *testing.T) {
-	eachRecipeEngine(t, "mariadb", func(t *testing.T, r *recipeRun) {
+	eachRecipeEngine(t, func(t *testing.T, r *recipeRun) {
 		const changes = 120
 		log := postgresDatabase(t, "")
 		r.write("CREATE TABLE accounts (id int PRIMARY KEY, email varchar(50), credit int)",

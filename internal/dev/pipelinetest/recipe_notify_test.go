@@ -52,7 +52,7 @@ func (c *pickyChat) await(t *testing.T, want []string) {
 
 // A message has the true old and new value, and a rejected one holds up no other table.
 func TestRecipeNotify(t *testing.T) {
-	eachRecipeEngine(t, "mariadb", func(t *testing.T, r *recipeRun) {
+	eachRecipeEngine(t, func(t *testing.T, r *recipeRun) {
 		chat := &pickyChat{}
 		server := httptest.NewServer(chat)
 		defer server.Close()

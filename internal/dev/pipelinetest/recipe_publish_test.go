@@ -11,7 +11,7 @@ import (
 
 // An outbox reaches Kafka, each message once, and in order for each aggregate.
 func TestRecipePublish(t *testing.T) {
-	eachRecipeEngine(t, "postgres", func(t *testing.T, r *recipeRun) {
+	eachRecipeEngine(t, func(t *testing.T, r *recipeRun) {
 		const count, carts, partitions = 600, 20, 6
 		r.write("CREATE TABLE outbox (id int PRIMARY KEY, kind text, aggregate text, email text, payload json)")
 		r.applyGuide("publish.md", "outbox")

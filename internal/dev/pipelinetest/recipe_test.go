@@ -19,15 +19,12 @@ type recipeRun struct {
 	name, text string
 }
 
-// eachRecipeEngine runs a test on "mariadb" and "postgres". Only the engine inCI is not slow.
-func eachRecipeEngine(t *testing.T, inCI string, test func(t *testing.T, r *recipeRun)) {
+// eachRecipeEngine runs a test on "mariadb" and "postgres".
+func eachRecipeEngine(t *testing.T, test func(t *testing.T, r *recipeRun)) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for _, kind := range []string{"mariadb", "postgres"} {
 		t.Run(kind, func(t *testing.T) {
-			if kind != inCI {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			test(t, &recipeRun{source: sourceServer(t, kind)(t), node: startNode(t)})
 		})

@@ -35,7 +35,7 @@ func orderTransaction(id, total int) string {
 }
 
 func TestRecipeValidate(t *testing.T) {
-	eachRecipeEngine(t, "mariadb", func(t *testing.T, r *recipeRun) {
+	eachRecipeEngine(t, func(t *testing.T, r *recipeRun) {
 		page, err := os.ReadFile("../../../docs/guides/validate.md")
 		check(t, err)
 		reports, url := httpInbox(t)

@@ -52,30 +52,29 @@ type rejectingTarget struct {
 
 var rejectingTargets = []struct {
 	name, source string
-	inCI         bool
 	open         func(node) rejectingTarget
 }{
-	{"http", "mariadb", true, rejectingEndpoint(http.StatusUnprocessableEntity, "")},
-	{"http-concurrent", "postgres", false, rejectingEndpoint(http.StatusBadRequest, `max.in.flight.requests: "8"`)},
-	{"http-500", "postgres", false, rejectingEndpoint(http.StatusInternalServerError, `retry.backoff.ms: "10"`)},
-	{"http-404", "postgres", false, rejectingEndpoint(http.StatusNotFound, "")},
-	{"http-condition", "postgres", false, withFailingCondition(rejectingEndpoint(0, ""))},
-	{"webhook", "mariadb", false, rejectingWebhook(http.StatusBadRequest)},
-	{"webhook-502", "postgres", false, rejectingWebhook(http.StatusBadGateway)},
-	{"mail", "postgres", false, rejectingMailServer},
-	{"kafka", "postgres", false, rejectingKafka},
-	{"nats", "postgres", false, rejectingNATS},
-	{"redis", "postgres", false, rejectingRedis},
-	{"rabbitmq", "mariadb", false, rejectingRabbitMQ},
-	{"mqtt", "postgres", false, mqttReceiver},
-	{"audit", "mariadb", false, auditReceiver},
-	{"class", "postgres", false, classReceiver},
-	{"function", "postgres", false, rejectingFunction},
-	{"function-condition", "mariadb", false, withFailingCondition(rejectingFunction)},
-	{"function-grouped", "mariadb", false, withoutMask(rejectingFunction)},
-	{"function-condition-grouped", "mariadb", false, withoutMask(withFailingCondition(rejectingFunction))},
-	{"http-grouped", "mariadb", false, withoutMask(rejectingEndpoint(http.StatusConflict, ""))},
-	{"redis-grouped", "mariadb", false, withoutMask(rejectingRedis)},
+	{"http", "mariadb", rejectingEndpoint(http.StatusUnprocessableEntity, "")},
+	{"http-concurrent", "postgres", rejectingEndpoint(http.StatusBadRequest, `max.in.flight.requests: "8"`)},
+	{"http-500", "postgres", rejectingEndpoint(http.StatusInternalServerError, `retry.backoff.ms: "10"`)},
+	{"http-404", "postgres", rejectingEndpoint(http.StatusNotFound, "")},
+	{"http-condition", "postgres", withFailingCondition(rejectingEndpoint(0, ""))},
+	{"webhook", "mariadb", rejectingWebhook(http.StatusBadRequest)},
+	{"webhook-502", "postgres", rejectingWebhook(http.StatusBadGateway)},
+	{"mail", "postgres", rejectingMailServer},
+	{"kafka", "postgres", rejectingKafka},
+	{"nats", "postgres", rejectingNATS},
+	{"redis", "postgres", rejectingRedis},
+	{"rabbitmq", "mariadb", rejectingRabbitMQ},
+	{"mqtt", "postgres", mqttReceiver},
+	{"audit", "mariadb", auditReceiver},
+	{"class", "postgres", classReceiver},
+	{"function", "postgres", rejectingFunction},
+	{"function-condition", "mariadb", withFailingCondition(rejectingFunction)},
+	{"function-grouped", "mariadb", withoutMask(rejectingFunction)},
+	{"function-condition-grouped", "mariadb", withoutMask(withFailingCondition(rejectingFunction))},
+	{"http-grouped", "mariadb", withoutMask(rejectingEndpoint(http.StatusConflict, ""))},
+	{"redis-grouped", "mariadb", withoutMask(rejectingRedis)},
 }
 
 func withoutMask(open func(node) rejectingTarget) func(node) rejectingTarget {

@@ -42,14 +42,10 @@ var rejectionScenarios = []struct {
 
 // TestRejectedRows runs the same scenarios against all targets of events.
 func TestRejectedRows(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Integration(t, "database servers and queues")
 	t.Parallel()
 	for _, kind := range rejectingTargets {
 		t.Run(kind.name, func(t *testing.T) {
-			if !kind.inCI {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			r := &rejectionRun{node: startNode(t), source: sourceServer(t, kind.source)(t)}
 			execute(t, r.source.db, "CREATE TABLE orders (id int PRIMARY KEY, status text, email text, note text)")
@@ -205,7 +201,7 @@ func (r *rejectionRun) requireDelivered(skips, mayRepeat bool) {
 
 // TestManyRejectedRows rejects rows in the middle of large statements, beside many open requests.
 func TestManyRejectedRows(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	const rows = 3000
 	for _, onError := range []string{"wait", "park"} {

@@ -4,7 +4,6 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -68,9 +67,6 @@ func TestLostLogIsRepaired(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for kind, series := range map[string]string{"postgres": "generate_series(1, 2000)", "mariadb": "seq_1_to_2000"} {
-		if kind != "postgres" && os.Getenv(testkit.Incumbents) == "" {
-			continue
-		}
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			r := startCopy(t, sourceServer(t, kind)(t), "",

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -53,7 +52,7 @@ func (s *billingAPI) counts() (changes, repeats int) {
 }
 
 // TestRepeatedCalls ends the node during the backlogs of a step, a target's step, a function target and
-// an HTTP target. Each makes at most 80 calls a second. CI runs the first case.
+// an HTTP target. Each makes at most 80 calls a second.
 func TestRepeatedCalls(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
@@ -63,9 +62,6 @@ func TestRepeatedCalls(t *testing.T) {
 		endNodeInBacklog(t, program, 300, 0, func(n node) { check(t, n.Stop(*waitLimit)) })
 	})
 	t.Run("SIGKILL", func(t *testing.T) {
-		if os.Getenv(testkit.Incumbents) == "" {
-			t.Skip("SKIP: make test-slow runs this case")
-		}
 		endNodeInBacklog(t, program, 1200, 160, node.Kill)
 	})
 }

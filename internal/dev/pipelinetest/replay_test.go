@@ -226,7 +226,6 @@ func (r *replayRun) requireSameAgain(since string, first map[string][]string) {
 }
 
 func TestReplay(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Integration(t, "database servers and Python")
 	t.Parallel()
 	r := newReplayRun(t, "mariadb")
@@ -250,7 +249,7 @@ func TestReplay(t *testing.T) {
 }
 
 func TestReplayOfOtherTargets(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	r, name := newReplayRun(t, "postgres"), testkit.UniqueName("replay")
 	r.addHTTP("chat", `url: "webhook+%s/hook", config: {dedup.key: "{{row.id}}"}`)
@@ -282,7 +281,7 @@ func TestReplayOfOtherTargets(t *testing.T) {
 
 // Changes that are held or parked before the replay's start, or after it, arrive despite a kill.
 func TestReplayKeepsWaitingChanges(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	r := newReplayRun(t, "mariadb")
 	r.addHTTP("waits", `url: "%s"`)
@@ -331,7 +330,7 @@ func TestReplayKeepsWaitingChanges(t *testing.T) {
 }
 
 func TestReplayNamesItsGaps(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	r := newReplayRun(t, "mariadb")
 	r.addHTTP("first", `url: "%s"`)
@@ -373,7 +372,7 @@ func TestReplayNamesItsGaps(t *testing.T) {
 // The ids of two sources differ, and a replay passes a dropped table and the load of another
 // target.
 func TestReplayOfTwoSources(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	r, second := newReplayRun(t, "mariadb"), sourceServer(t, "postgres")(t)
 	execute(t, second.db, "CREATE TABLE orders (id int PRIMARY KEY, note text, card text)")

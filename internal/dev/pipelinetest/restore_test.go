@@ -42,9 +42,6 @@ func TestRestoredTarget(t *testing.T) {
 	t.Parallel()
 	for kind, newOperator := range operators {
 		t.Run(kind, func(t *testing.T) {
-			if kind != "chdb" {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			source := postgresDatabase(t, "REPLICATION")
 			op := newOperator(t, source)
@@ -81,9 +78,6 @@ func TestEmptiedSQLCopy(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(kind, func(t *testing.T) {
-			if kind != "postgres" {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			source := postgresDatabase(t, "REPLICATION")
 			r := tableRun{startNode(t), source, newTarget(t, kind, source)}
@@ -116,7 +110,6 @@ func TestEmptiedSQLCopy(t *testing.T) {
 
 // The sink notices a restore while the node is down, although it has new records to write.
 func TestRestoredTargetWithoutRepairs(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source := postgresDatabase(t, "REPLICATION")

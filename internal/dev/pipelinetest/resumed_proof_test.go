@@ -12,7 +12,6 @@ import (
 // last row. A comparison that began again would find both at once.
 func TestComparisonResumes(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	source := postgresDatabase(t, "REPLICATION")
 	r := tableRun{startNode(t), source, newTarget(t, "postgres", source)}

@@ -30,7 +30,7 @@ type wayBack struct {
 }
 
 func newWayBack(t *testing.T, from, to string) wayBack {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	servers := &switchServers{t: t}
 	w := wayBack{move{source: servers.source(from), target: servers.target(to)}, servers}
 	w.node = startNode(t)

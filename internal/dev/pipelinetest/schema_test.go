@@ -129,7 +129,6 @@ func (m move) expectEqualDumps() {
 }
 
 func TestOwnSchemaWithinPostgres(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	testkit.Program(t, "pg_dump")
 	t.Parallel()
@@ -189,7 +188,6 @@ REFRESH MATERIALIZED VIEW api.totals`)
 
 func TestApplicationWithoutPgDump(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	source, target := postgresDatabase(t, "REPLICATION"), postgresDatabase(t, "")
 	execute(t, source.db, `CREATE TYPE mood AS ENUM ('low', 'high');
@@ -231,7 +229,6 @@ func TestOwnSchemaWithinMySQL(t *testing.T) {
 		"mariadb": testkit.MariaDB, "mysql": testkit.MySQL,
 	} {
 		t.Run(kind, func(t *testing.T) {
-			testkit.Slow(t)
 			t.Parallel()
 			source, target := mysqlSource(t, kind, server(t)), newTarget(t, kind, nil).sql
 			execute(t, source.db, "GRANT SHOW VIEW, TRIGGER, EXECUTE, EVENT ON "+source.name+".* TO "+source.user)
@@ -265,7 +262,6 @@ func TestOwnSchemaWithinMySQL(t *testing.T) {
 var invalidText = regexp.MustCompile(`invalid text replaced since the task started: \d+, in \w+\.notes\.body`)
 
 func TestApplicationTypesInPostgres(t *testing.T) {
-	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source, target := mysqlSource(t, "mariadb", testkit.MariaDB(t)), postgresDatabase(t, "")
@@ -323,7 +319,6 @@ func TestApplicationTypesInMySQL(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"mysql", "mariadb"} {
 		t.Run(kind, func(t *testing.T) {
-			testkit.Slow(t)
 			t.Parallel()
 			source, target := postgresDatabase(t, "REPLICATION"), newTarget(t, kind, nil).sql
 			var wide []string

@@ -12,7 +12,7 @@ import (
 
 // Two targets hold the same row. One skips it, and the other gets it behind a new mask.
 func TestSkipForOneTarget(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source, n := sourceServer(t, "postgres")(t), startNode(t)
 	execute(t, source.db, "CREATE TABLE a (id int PRIMARY KEY, status text); CREATE TABLE b (LIKE a INCLUDING ALL)")
@@ -56,7 +56,7 @@ func TestSkipForOneTarget(t *testing.T) {
 
 // The status shows that a copy lacks a skipped change, also after a crash. A wait still ends.
 func TestCopyLacksSkippedChange(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	source := sourceServer(t, "postgres")(t)
 	tg, n := newTarget(t, "postgres", source), startNode(t)

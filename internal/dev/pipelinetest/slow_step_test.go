@@ -14,9 +14,6 @@ func TestSlowStep(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"postgres", "mariadb"} {
 		t.Run(kind, func(t *testing.T) {
-			if kind != "postgres" {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			testSlowStep(t, kind)
 		})

@@ -95,7 +95,7 @@ func partsChange(kind, row string) string {
 }
 
 func TestRecordSources(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	copies := postgresDatabase(t, "")
 	redisURL, redisAddr := testkit.Queue(t, "redis")

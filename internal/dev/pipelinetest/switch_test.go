@@ -137,13 +137,10 @@ COMMIT`
 func TestSwitchAndReturn(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	for i, way := range []string{
+	for _, way := range []string{
 		"postgres-postgres", "mariadb-mariadb", "mysql-mysql", "mariadb-postgres", "postgres-mysql",
 	} {
 		t.Run(way, func(t *testing.T) {
-			if i > 0 {
-				testkit.Slow(t)
-			}
 			from, to, _ := strings.Cut(way, "-")
 			servers := &switchServers{t: t}
 			switchAndReturn(t, servers, servers.source(from), servers.target(to))
@@ -202,7 +199,7 @@ func switchAndReturn(t *testing.T, servers *switchServers, old, moved *database)
 }
 
 func TestSwitchReturnsNamesWithCapitals(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	for nameCase, insert := range map[string]string{
 		"keep":  `INSERT INTO "Users" ("Id", "FullName") VALUES (2, 'b')`,
 		"lower": "INSERT INTO users (id, fullname) VALUES (2, 'b')",
@@ -226,7 +223,7 @@ func TestSwitchReturnsNamesWithCapitals(t *testing.T) {
 
 // TestSwitchComparesUnprovenTables changes the tables in ways that no key describes.
 func TestSwitchComparesUnprovenTables(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	servers := &switchServers{t: t}
 	old, moved := servers.source("postgres"), servers.target("postgres")
@@ -305,7 +302,7 @@ func (b *bank) open(d *database) (stop func()) {
 // TestSwitchUnderPgbench switches forth and back three times. The history gets a key, without which
 // each switch would compare all of it.
 func TestSwitchUnderPgbench(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	servers := &switchServers{t: t}
 	from, to := servers.source("postgres"), servers.source("postgres")
 	for _, d := range []*database{from, to} {

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,19 +19,17 @@ type tableRun struct {
 	tg     target
 }
 
-// eachTarget runs a test on the targets that have no transactions. Only make test-all runs more than the usual ones.
-func eachTarget(t *testing.T, usual []string, test func(r tableRun)) {
+// eachTarget runs a test on the targets that have no transactions.
+func eachTarget(t *testing.T, test func(r tableRun)) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	for _, kind := range []string{"files", "clickhouse", "iceberg", "opensearch"} {
-		if slices.Contains(usual, kind) || os.Getenv(testkit.Incumbents) != "" {
-			t.Run(kind, func(t *testing.T) {
-				t.Parallel()
-				source := postgresDatabase(t, "REPLICATION")
-				tg := newTarget(t, kind, source)
-				test(tableRun{startNode(t), source, tg})
-			})
-		}
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			source := postgresDatabase(t, "REPLICATION")
+			tg := newTarget(t, kind, source)
+			test(tableRun{startNode(t), source, tg})
+		})
 	}
 }
 
@@ -95,8 +92,7 @@ func (r tableRun) restart() {
 
 // One table is paused, suspended and reloaded while the node is killed. A second pipeline then takes the copy over.
 func TestTableStates(t *testing.T) {
-	testkit.Slow(t)
-	eachTarget(t, []string{"files"}, func(r tableRun) {
+	eachTarget(t, func(r tableRun) {
 		r.write("CREATE TABLE orders (id int PRIMARY KEY, price numeric(6,2), note text)",
 			"INSERT INTO orders SELECT n, n, 'loaded' FROM generate_series(1, 100) n")
 		r.create("")
@@ -157,8 +153,7 @@ func (r tableRun) replacePipeline() {
 
 // The merged table has the rows of each shard after each step of a rollout.
 func TestShardRollout(t *testing.T) {
-	testkit.Slow(t)
-	eachTarget(t, []string{"files", "clickhouse"}, func(r tableRun) {
+	eachTarget(t, func(r tableRun) {
 		r.write("CREATE TABLE part_a (id int PRIMARY KEY, val text); INSERT INTO part_a VALUES (1, 'a'), (2, NULL)",
 			"CREATE TABLE part_b (id int PRIMARY KEY, val text); INSERT INTO part_b VALUES (1, 'b')")
 		name := "parts"

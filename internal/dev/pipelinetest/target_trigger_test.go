@@ -12,7 +12,6 @@ import (
 // The trigger undoes each repair, and the automatic reload too.
 func TestCopyRecoversWhenItsTriggerIsDropped(t *testing.T) {
 	testkit.Integration(t, "database servers")
-	testkit.Slow(t)
 	t.Parallel()
 	const inPostgres = `CREATE FUNCTION zero() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN new.v = 0; RETURN new; END';
 		CREATE TRIGGER zero BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION zero();`

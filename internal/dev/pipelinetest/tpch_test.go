@@ -44,7 +44,7 @@ type tpchData struct {
 
 // The 22 queries of TPC-H give the source's answers, behind a function and after changes.
 func TestTPCH(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	data := runTPCHScript[tpchData](t, "generate", tpchScale)
 	if len(data.Queries) != 22 {

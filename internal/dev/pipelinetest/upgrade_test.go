@@ -29,10 +29,7 @@ var (
 // the README beside the archive describes.
 func TestStoredByVersion3(t *testing.T) { continueStored(t, "version-3") }
 
-func TestStoredByVersion4(t *testing.T) {
-	testkit.Slow(t)
-	continueStored(t, "version-4")
-}
+func TestStoredByVersion4(t *testing.T) { continueStored(t, "version-4") }
 
 func continueStored(t *testing.T, version string) {
 	testkit.Integration(t, "database servers")

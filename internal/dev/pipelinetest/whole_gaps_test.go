@@ -57,7 +57,7 @@ func TestTransactionsWithUnpublishedTables(t *testing.T) {
 }
 
 func TestTransactionsWithCascadeIntoLoad(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	r := newWholeGapRun(t, "mariadb")
 	r.write(cascadedLines, orderWithRowIn("order_lines", 1), orderWithRowIn("order_lines", 2))
 	r.write("CREATE TABLE archive (id int PRIMARY KEY)", "INSERT INTO archive SELECT seq FROM seq_1_to_20000")
@@ -75,7 +75,7 @@ func TestTransactionsWithCascadeIntoLoad(t *testing.T) {
 
 // The source learns of the foreign key only after its backlog.
 func TestTransactionsWithCascadeIntoNewTable(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	r := newWholeGapRun(t, "mariadb")
 	r.edit()
 	r.wait(r.name)
@@ -91,7 +91,7 @@ func TestTransactionsWithCascadeIntoNewTable(t *testing.T) {
 }
 
 func TestTransactionsFromBeforeAnEdit(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	r := newWholeGapRun(t, "postgres")
 	r.edit("order*", "orders")
 	r.wait(r.name)

@@ -11,7 +11,7 @@ import (
 
 // The source omits the changes of the keyless order_lines until the slow load of archive has ended.
 func TestTransactionsDuringLoad(t *testing.T) {
-	eachRecipeEngine(t, "", func(t *testing.T, base *recipeRun) {
+	eachRecipeEngine(t, func(t *testing.T, base *recipeRun) {
 		calls, url := httpInbox(t)
 		r := &wholeRun{recipeRun: base, calls: calls}
 		r.deployPythonText("count", countingHandler, url)

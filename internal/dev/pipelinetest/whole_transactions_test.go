@@ -80,7 +80,7 @@ func (r *wholeRun) skip(args ...string) {
 
 // The step runs inside the source on MariaDB, and in its own connector on PostgreSQL.
 func TestTransactionsBehindFailingStep(t *testing.T) {
-	eachRecipeEngine(t, "", func(t *testing.T, base *recipeRun) {
+	eachRecipeEngine(t, func(t *testing.T, base *recipeRun) {
 		service, url := httpInbox(t)
 		base.deployPythonText("fickle", fickleStep, url)
 		steps, keys := "{function: fickle, tables: [orders], on_slow: queue, on_error: park}", ""
@@ -115,7 +115,7 @@ func TestTransactionsBehindFailingStep(t *testing.T) {
 }
 
 func TestTransactionsThatWait(t *testing.T) {
-	eachRecipeEngine(t, "", func(t *testing.T, base *recipeRun) {
+	eachRecipeEngine(t, func(t *testing.T, base *recipeRun) {
 		r := startWholeRun(base, "", "on_error: park")
 		file := filepath.Join(t.TempDir(), "single.yaml")
 		check(t, os.WriteFile(file, []byte(strings.Replace(r.text, "per: transaction, ", "", 1)), 0o600))

@@ -71,7 +71,7 @@ func (c splitCluster) awaitComparer(rowsMin int, former ...*fleet.Node) (worker 
 }
 
 func TestWorkerWithLabelsCompares(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	c := startSplitCluster(t, 100, "a", "b")
 	c.startCopy("config: {placement.labels: name=b}", `every: "off", repair: false`)
@@ -88,7 +88,7 @@ func TestWorkerWithLabelsCompares(t *testing.T) {
 }
 
 func TestWorkerProbesWithoutTheLeadersAccess(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	c := startSplitCluster(t, 100, "a")
 	c.tg.url = strings.Replace(c.tg.url, ":"+c.tg.sql.port+"/", ":${env:TARGET_PORT}/", 1)
@@ -109,7 +109,7 @@ func TestWorkerProbesWithoutTheLeadersAccess(t *testing.T) {
 
 // The test damages the first and the last row. A sweep that began again would find both at once.
 func TestSweepMovesBetweenWorkers(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	c := startSplitCluster(t, 80000, "a", "b", "c")
 	c.startCopy("", "repair: false, rows_per_second: 2000")
@@ -127,7 +127,7 @@ func TestSweepMovesBetweenWorkers(t *testing.T) {
 }
 
 func TestUsersRepairOutlivesItsWorker(t *testing.T) {
-	testkit.Slow(t)
+	testkit.Integration(t, "database servers")
 	t.Parallel()
 	c := startSplitCluster(t, 5000, "a", "b")
 	c.startCopy("", `every: "off", repair: false`)

@@ -138,7 +138,6 @@ type chained map[string][]string
 // TestChains: all transforms, predicates and plain converters of Kafka Connect make the same messages here as there. What Connect made is stored, and made
 // anew by -connect.
 func TestChains(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

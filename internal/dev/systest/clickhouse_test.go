@@ -23,7 +23,6 @@ var zeros = regexp.MustCompile(`(\.\d*?[1-9])0+\b|\.0+\b`)
 // Docs: the guide's own files and statements, on real servers, while orders change, whose notes are too big for PostgreSQL to log them again, a column is added and a worker is killed: the tables are equal, and so is the answer to
 // the guide's question.
 func TestGuidePostgreSQLToClickHouse(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: takes half a minute, which -short leaves out")

@@ -26,7 +26,6 @@ var recordClients = flag.Bool("clients", false, "write what TestClients expects 
 // Clients made for Kafka Connect, unmodified, see the same of Millrace, which asks them for a login, as of Kafka Connect, which does not. What they
 // saw of Connect is stored; where it can be had they are asked again.
 func TestClients(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	db := testkit.MySQL(t) // the peers' sources name it
 	program := filepath.Join(t.TempDir(), "clients")

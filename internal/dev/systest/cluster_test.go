@@ -180,7 +180,6 @@ func (p *pauses) over(t *testing.T) (out []time.Duration) {
 // Under load: workers are drained and come back, the leader is stopped, a dead coordinator is replaced, a live one leaves. Tasks that move pause for less
 // than a second, and each change is in the topics once.
 func TestOperateCluster(t *testing.T) {
-	testkit.Slow(t)
 	if testing.Short() {
 		t.Skip("SKIP: takes a minute, which -short leaves out")
 	}

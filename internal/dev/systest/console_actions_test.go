@@ -25,7 +25,6 @@ func TestConsoleStatusLogic(t *testing.T) {
 
 // The console answers confirmations, releases parked rows, scales a function and starts a replay.
 func TestConsolePipelineActions(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	house := testkit.ClickHouseCurrent(t).Database(t)
 	url := fmt.Sprintf("clickhouse://%s:%s@%s/%s?ssl=false", house.User, house.Password, house.Addr, house.Name)

@@ -5,21 +5,18 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
 	"github.com/millrace/millrace/internal/dev/testkit/mailbox"
 )
 
 // The console alone brings a nightly CSV export to PostgreSQL, through a mask.
 func TestConsoleFiles(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	browsePipeline(t, &fleet.Fleet{}, []string{"ADMIN=any:one", "EXPORTS=" + t.TempDir()}, "test/pipeline-files.js")
 }
 
 // The console alone creates a pipeline to a new function, to mail and to files.
 func TestConsoleTargets(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	box, lake := mailbox.Start(t, false), t.TempDir()
 	browsePipeline(t, &fleet.Fleet{}, []string{

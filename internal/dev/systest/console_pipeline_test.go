@@ -25,7 +25,6 @@ func TestConsolePipeline(t *testing.T) {
 // The console handles functions, notifications, a new password, parked rows, a repair and a
 // cut-over.
 func TestConsolePipelineLife(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	dir, logins := t.TempDir(), ""
 	for user, role := range map[string]string{"alice": "admin", "olga": "operate:shop"} {

@@ -20,7 +20,6 @@ import (
 // Twenty open consoles all get the overview of a node with many connectors. CONSOLE_CONNECTORS=1000 measures what the
 // figures of the console say: memory of the node, and the time to the first view in a browser.
 func TestConsoleAtScale(t *testing.T) {
-	testkit.Slow(t)
 	const per, consoles = 5, 20
 	n := number(t, "CONSOLE_CONNECTORS", 20)
 	measures := os.Getenv("CONSOLE_CONNECTORS") != ""

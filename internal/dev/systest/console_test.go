@@ -18,7 +18,6 @@ import (
 
 // People's ways through the console, in a browser: internal/console/web/test has them.
 func TestConsole(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	const web = "../../console/web"
 	testkit.Program(t, "chromium")

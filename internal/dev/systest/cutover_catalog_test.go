@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 const (
@@ -33,7 +32,6 @@ CREATE TRIGGER touched BEFORE UPDATE ON jobs FOR EACH ROW EXECUTE FUNCTION touch
 
 // The test follows the advice of a cut-over until nothing differs.
 func TestCutoverComparesCatalogs(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, src, dst := t.Context(), sideOf(t, "postgres", ""), sideOf(t, "postgres", "")
 	_, c := nodes(t, 1, "--embedded-kafka", "127.0.0.1:0")
@@ -72,7 +70,6 @@ func TestCutoverComparesCatalogs(t *testing.T) {
 
 // No value stops its table, and the comparison knows the replacements.
 func TestValuesBeyondMySQL(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, src, dst := t.Context(), sideOf(t, "postgres", ""), sideOf(t, "mysql", "")
 	_, c := nodes(t, 1, "--embedded-kafka", "127.0.0.1:0")

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 const (
@@ -72,9 +71,6 @@ func TestCutover(t *testing.T) {
 		"postgres-postgres", "postgres-mysql", "mariadb-postgres", "mysql-mysql", "mariadb-mariadb",
 	} {
 		t.Run(way, func(t *testing.T) {
-			if way != "mysql-mysql" {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			from, to, _ := strings.Cut(way, "-")
 			src, dst := sideOf(t, from, ""), sideOf(t, to, "")
@@ -169,7 +165,6 @@ func TestIndexesFollowSource(t *testing.T) {
 }
 
 func TestCutoverRefusesAndResumes(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, src, dst := t.Context(), sideOf(t, "postgres", ""), sideOf(t, "postgres", "")
 	f, c := nodes(t, 1, "--brokers", embeddedBroker(t))

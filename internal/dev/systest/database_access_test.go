@@ -75,7 +75,6 @@ func (g guardedTable) awaitCopy(t *testing.T, rows int) {
 
 // Both sources, both dialects of the sink and verify use OpenSSH. The tunnels die while rows are written.
 func TestTunnelsDieUnderLoad(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	tunnel := testkit.Bastion(t)
 	link := connectortest.NewProxy(t, tunnel["ssh.host"])
@@ -114,7 +113,6 @@ func TestTunnelsDieUnderLoad(t *testing.T) {
 
 // The real Vault drops the leased users of a source and a sink while rows are written.
 func TestVaultLeasesExpireUnderLoad(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	my, pg := guardedTables(t)
 	address, prefix := startVault(t)

@@ -56,7 +56,6 @@ type captured struct {
 // TestDebezium: the same config, posted to Millrace and to Kafka Connect with Debezium, gives the same topics with the same records. What
 // Debezium gave is stored; where it can be had, it is asked again.
 func TestDebezium(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	for _, kind := range []string{"mysql", "mariadb"} {
 		for _, v := range slices.Sorted(maps.Keys(variants)) {

@@ -13,7 +13,6 @@ import (
 // The manual's search sink, from MySQL: after inserts, updates and deletes, with the node killed
 // between them, OpenSearch has MySQL's rows and no others.
 func TestGuideElasticsearch(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: needs servers, which -short leaves out")

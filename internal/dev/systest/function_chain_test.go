@@ -24,7 +24,6 @@ import (
 // Single connectors send changing orders through the SDKs' examples in Go and Python, into a table
 // and into files, while a worker dies. The database computes the expected rows.
 func TestFunctionChainThroughKill(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

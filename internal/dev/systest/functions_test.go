@@ -181,7 +181,6 @@ func readStamped(ctx context.Context, t *testing.T, broker, topic string) (map[s
 // A function that is deployed is brought to the workers; its versions take over and go back while records flow, and none is lost, doubled or out of its
 // order; one that does not start or refuses its settings leaves the one before at work, and says why. The death of a node changes none of that.
 func TestFunctionVersions(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
@@ -412,7 +411,6 @@ func TestFunctionRefusals(t *testing.T) {
 // A shadow on live input finds a planted difference of one in 10,000 records and names its field; nothing of what it makes is written; the gate lets it take
 // over when enough is compared and the difference is accepted; by rule a version takes over by itself.
 func TestFunctionShadow(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
@@ -528,7 +526,6 @@ func TestFunctionShadow(t *testing.T) {
 
 // A version runs over what a topic holds: into another topic, or beside another version, with the records in which they differ named by field.
 func TestFunctionReplay(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

@@ -21,7 +21,6 @@ var fileBlock = regexp.MustCompile("(?ms)^```go\n// (\\S+)\n(.*?)^```$")
 // TestGoConnectorGuide builds the guide's module outside the repository, runs its test, and has its source and sink
 // copy a log while their node is killed.
 func TestGoConnectorGuide(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()

@@ -20,7 +20,6 @@ import (
 // Docs: the guide's own files, on a real MySQL and a real mail server, with workers killed while orders change: each cancelled order is told of once, the log has each change
 // once, and what somebody then does to it is found.
 func TestGuideNotificationsAndAudit(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: takes half a minute, which -short leaves out")

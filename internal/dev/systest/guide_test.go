@@ -89,7 +89,6 @@ func guide(t *testing.T, page string, replace map[string]string, names ...string
 // Docs: the guide's own files, on real servers, with a worker and the leader killed while orders change: each order is in PostgreSQL as the function makes it of MySQL's, and
 // nothing else; one that PostgreSQL refuses is in the dead letter queue.
 func TestGuideMySQLToPostgreSQL(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: takes half a minute, which -short leaves out")

@@ -97,7 +97,6 @@ func (r *httpReceiver) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 // I2, I4 over HTTP: a table's rows and changes go through Kafka to an endpoint that fails in every way, while the sink's worker is killed twice and the leader once. The
 // endpoint has every record of the topic, with the topic's value, and each key's in order; by their ids each was applied once.
 func TestHTTPSinkThroughKills(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: takes half a minute, which -short leaves out")

@@ -28,7 +28,6 @@ import (
 // webhooks, and the node killed on the way. The function has added up each order once, the one that
 // it cannot read is a dead letter with its words, and a repeated webhook is written once.
 func TestHTTPGuide(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

@@ -29,7 +29,6 @@ for row in sorted(c.execute(sys.argv[1]).fetchall()):
 // Docs, I3: the guide's own files and query, on the program that users install, while orders change and the sink's
 // node is killed: the lake has what the database has.
 func TestGuideIceberg(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()

@@ -37,12 +37,9 @@ var mysqlDialect = strings.NewReplacer("INSERT INTO", "REPLACE INTO", " ON CONFL
 
 // Functions, a sum, a lookup and a list in one pipeline equal SQL on the source, after a kill and changes of columns.
 func TestStepsEqualSQL(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	t.Run("mariadb", func(t *testing.T) { runStepsEqualSQL(t, false) })
-	if os.Getenv(testkit.Incumbents) != "" {
-		t.Run("mysql", func(t *testing.T) { runStepsEqualSQL(t, true) })
-	}
+	t.Run("mysql", func(t *testing.T) { runStepsEqualSQL(t, true) })
 }
 
 func runStepsEqualSQL(t *testing.T, mysql bool) {

@@ -85,7 +85,6 @@ func fillKeycloakForm(address *url.URL, page string) *http.Request {
 }
 
 func TestKeycloak(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	issuer := startKeycloak(t)
 	_, node := checkSignOn(t, issuer)

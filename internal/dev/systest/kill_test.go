@@ -34,7 +34,6 @@ func rowsOf(t *testing.T) int {
 // committed topic holds each change exactly once and in order per key, so does the topic behind a function, and the sink's table
 // equals the source's.
 func TestExactlyOnceThroughKills(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	throughKills(t, testkit.MariaDB(t), embeddedBroker(t))
 }

@@ -18,7 +18,6 @@ import (
 // policy and with the chart's access rules. It has no machines, so the test runs the operator's pods, and a node stands
 // in for the StatefulSets.
 func TestGuideKubernetes(t *testing.T) {
-	testkit.Slow(t)
 	g := newKubernetesGuide(t)
 	g.run("kubectl create namespace")
 	g.waitForPods("coordinator", 3)

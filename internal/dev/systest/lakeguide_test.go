@@ -26,7 +26,6 @@ import (
 
 // Docs: the guide's own files and query, while documents change and the sink's worker is killed: the files say what the database holds, and each change is in them once.
 func TestGuideMongoDBToParquet(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: takes half a minute, which -short leaves out")

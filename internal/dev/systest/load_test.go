@@ -20,7 +20,6 @@ import (
 
 // A thousand connectors: 200 creates a second, kept up for all of them, and the list with everything in it within 200 ms.
 func TestThousandConnectors(t *testing.T) {
-	testkit.Slow(t)
 	const total, clients = 1000, 8
 	// A long lease: on a machine that others keep busy the node must not lose its thousand units on the way, which is not what this is about.
 	f, c := nodes(t, 1, "--brokers", embeddedBroker(t), "--lease-ms", "20000", "--heartbeat-ms", "1000")

@@ -23,7 +23,6 @@ import (
 // A connector is moved from a Kafka Connect that asks for a login, behind a proxy that speaks TLS and asks for a certificate, and back. The password
 // comes from the environment or a file, and is shown nowhere.
 func TestMigrateLogin(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	const password = "s3cret-there"
 	testkit.NeedConnect(t) // or skip

@@ -17,7 +17,6 @@ import (
 // while a collection is written. Millrace has no connector for the source's class. Both connectors use the converters
 // of Kafka Connect's workers. The sink inserts each record as a new document, so the copy shows every repeat.
 func TestMigratePlugins(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()

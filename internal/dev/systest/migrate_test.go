@@ -26,7 +26,6 @@ import (
 // A Debezium connector is moved from the real Kafka Connect to here and back again while its database is written to: the topic has each
 // change once, in order per key, and the rows of one snapshot.
 func TestMigrateFromKafkaConnect(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	url := testkit.NeedConnect(t)
 	for _, kind := range []string{"mysql", "mariadb", "postgres"} {
@@ -348,7 +347,6 @@ func eachOnce(t *testing.T, changes []orderChange, alone, total int) {
 
 // What can't move is named, with the reasons, and stays as it was.
 func TestMigrateReport(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	url := testkit.NeedConnect(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
@@ -395,7 +393,6 @@ func TestMigrateReport(t *testing.T) {
 
 // A sink that keeps its offsets at the target moves here, back and here again: what Kafka Connect has written in between is not written again.
 func TestMigrateSinkTwice(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	url := testkit.NeedConnect(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
@@ -443,7 +440,6 @@ func TestMigrateSinkTwice(t *testing.T) {
 
 // Kafka's own file source moves here and back: its offsets are the same on both sides.
 func TestMigrateFileSource(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	url := testkit.NeedConnect(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)

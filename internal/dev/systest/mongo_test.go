@@ -23,7 +23,6 @@ import (
 // TestMongoDB: documents flow from MongoDB through Kafka into files and into another database of MongoDB, while the source's worker is killed. The files
 // hold each insert once, and the other database what the first has, with the types of its values.
 func TestMongoDB(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

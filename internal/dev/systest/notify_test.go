@@ -20,7 +20,6 @@ import (
 // I2, I3 for people: the notify sink's worker is killed three times while it tells of events, one message each. Each event is told, and twice only if the kill came between
 // the request and the answer's being written down: at most one message for each kill, though hundreds of events were read without their offset being stored.
 func TestNotifyThroughKills(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel() // it waits more than it works
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
@@ -134,7 +133,6 @@ func teller(ctx context.Context, t *testing.T, broker string) func(from, n int) 
 
 // A digest gathers for as long as it is told to, and that is no stall.
 func TestNotifyDigest(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

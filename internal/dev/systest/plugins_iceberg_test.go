@@ -21,7 +21,6 @@ import (
 // the committing task is killed. Then that task's next node is suspended, while its Java program runs on. DuckDB must
 // find each record once.
 func TestIcebergPlugin(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()

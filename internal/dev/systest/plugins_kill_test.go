@@ -15,7 +15,6 @@ import (
 // TestPluginsKilled copies a table with Debezium's own PostgreSQL source and JDBC sink while rows are written and the
 // node is killed: each change is in the topic once, and the copy is complete.
 func TestPluginsKilled(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()

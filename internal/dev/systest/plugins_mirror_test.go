@@ -14,7 +14,6 @@ import (
 // TestMirrorMakerPlugin has MirrorMaker copy a topic and translate a group's offset. That needs the real offsets in
 // commitRecord. The group must continue in the copy with the same record, although the offsets differ.
 func TestMirrorMakerPlugin(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()

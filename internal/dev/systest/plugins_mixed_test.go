@@ -25,7 +25,6 @@ const (
 // TestPluginsWithCanal copies a table with Debezium's Java source and sink through a topic of Canal JSON. Millrace's
 // own sink reads the topic too. Both copies must equal the table.
 func TestPluginsWithCanal(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
@@ -98,7 +97,6 @@ func TestPluginsWithCanal(t *testing.T) {
 // Millrace runs their converters and transforms. Another plugin has a config provider, and parts for built-in
 // connectors.
 func TestPluginsWithOwnParts(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 	defer cancel()

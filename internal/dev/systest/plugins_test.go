@@ -21,7 +21,6 @@ import (
 // TestPlugins runs connectors of Kafka Connect's own jars: their keys and checks come by REST, a source writes
 // each line once though its node is killed again and again, and a sink loses none. Then it runs the guide.
 func TestPlugins(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
@@ -120,7 +119,6 @@ func TestPlugins(t *testing.T) {
 // TestDebeziumPlugin compares what Debezium's own connectors write from here with what they wrote from Kafka Connect.
 // Both run in one Java program.
 func TestDebeziumPlugin(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	// A long lease: after a restart of its task, Debezium's records about the last transaction may differ.
 	node := newDebeziumNode(t, append(testkit.ConnectPlugins(t), "--lease-ms", "20000")...)

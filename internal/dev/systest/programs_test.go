@@ -17,7 +17,6 @@ import (
 // I2, I3: a source and a sink of a program lose no record and repeat none, though the node and the programs are killed
 // under load. The sink only inserts, and its table has no key, so that a repeated row would show.
 func TestPrograms(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: takes a minute, which -short leaves out")

@@ -20,7 +20,6 @@ import (
 )
 
 func TestProofFindsChangedRow(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx := t.Context()
 	src, dst := sideOf(t, "mariadb", ""), sideOf(t, "postgres", "")
@@ -78,7 +77,6 @@ func serves(t *testing.T, c fleet.Cluster, path, text string) {
 }
 
 func TestProofOfShardsAndShapes(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx := t.Context()
 	src, soft, history := sideOf(t, "postgres", ""), sideOf(t, "postgres", ""), sideOf(t, "mariadb", "")
@@ -105,7 +103,6 @@ func TestProofOfShardsAndShapes(t *testing.T) {
 
 // SYSTEST_PROOF_TIME=10m gives the long run.
 func TestProofRaisesNoFalseAlarm(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("SYSTEST_PROOF_TIME"), "12s"))
 	noError(t, err)
@@ -170,7 +167,6 @@ func restlessWrites(n int) []string {
 
 // Each type is equal in ClickHouse and Iceberg, and a change that the log lacks is found in each column.
 func TestProofOfWarehouses(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	server, plugins := testkit.ClickHouseServer(t), t.TempDir()
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(plugins, "millrace-iceberg"), ".")
@@ -180,9 +176,6 @@ func TestProofOfWarehouses(t *testing.T) {
 	}
 	for kind, shape := range map[string]string{"mysql": "mirror", "postgres": "soft-delete", "mariadb": "history"} {
 		t.Run(kind, func(t *testing.T) {
-			if kind == "mysql" {
-				testkit.Slow(t)
-			}
 			ctx, src, house, lake := t.Context(), sideOf(t, kind, ""), server.Database(t), t.TempDir()
 			_, c := nodes(t, 1, "--embedded-kafka", "127.0.0.1:0", "--plugin.path", plugins)
 			var names, columns, first, second, change []string

@@ -17,7 +17,6 @@ import (
 // Docs: the manual's Redis connectors, with the node killed on the way: each order is in the last
 // stream once, in order.
 func TestGuideQueues(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: needs Redis, which -short leaves out")

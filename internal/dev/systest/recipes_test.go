@@ -45,7 +45,6 @@ var recipeQueries = map[string]string{
 
 // Docs: the recipes work as they stand, on a worker whose Python has no packages.
 func TestGuideRecipes(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	testkit.Integration(t, "downloads")
 	ctx, dir, from, to := t.Context(), t.TempDir(), postgresTables(t, "shop"), postgresTables(t, "")

@@ -27,7 +27,6 @@ import (
 // Docs: the config that each connector's reference page begins with works on the real server as it stands, but for where that is. One table's changes go to all
 // sinks, and what the queues get of them the queues' sources read.
 func TestReference(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: needs a dozen servers, which -short leaves out")

@@ -27,7 +27,6 @@ var recordRestarts = flag.Bool("restarts", false, "write what TestConnectRestart
 //
 // Units fail because a key of their config refers to a file: they are started again while it holds no legal value.
 func TestConnectRestarts(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	id := testkit.UniqueName("restart")
 	db := testkit.MySQL(t)

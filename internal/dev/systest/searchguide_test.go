@@ -18,7 +18,6 @@ import (
 // docs/guides/search-by-meaning.md as it stands, with its real model: the question finds the order that the page shows.
 // Afterwards, an order whose note changes gets another embedding. One whose price changes keeps its own.
 func TestGuideSearchByMeaning(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()

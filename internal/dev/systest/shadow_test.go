@@ -26,7 +26,6 @@ import (
 // A Debezium connector runs on the real Kafka Connect while its database is written to. Its shadow is found equal; one whose config was made
 // to differ is not, and the report names the column. What a run made is gone after it.
 func TestShadow(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	url := testkit.NeedConnect(t)
 	for _, kind := range []string{"mysql", "mariadb", "postgres"} {

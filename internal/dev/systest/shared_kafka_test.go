@@ -102,7 +102,6 @@ func TestClusterNames(t *testing.T) {
 
 // The real Kafka, with its authorizer and a small request limit, gets exactly the printed topics and ACLs.
 func TestPrintedACLsSuffice(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx := t.Context()
 	admin, users := kafkaWithACLs(t)

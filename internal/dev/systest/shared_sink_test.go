@@ -16,7 +16,6 @@ import (
 // With default settings, three workers read, mask and write a large load while rows change. The worker
 // of a helper is killed. Afterwards each connector has one task again.
 func TestWorkersShareTheSink(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	for _, kind := range []string{"postgres", "mariadb", "clickhouse"} {
 		t.Run(kind, func(t *testing.T) { workersShareTheSink(t, kind) })

@@ -23,9 +23,6 @@ func TestSharedFirstLoad(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"postgres", "mariadb", "mysql"} {
 		t.Run(kind, func(t *testing.T) {
-			if kind != "postgres" {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			sharedFirstLoad(t, kind)
 		})

@@ -23,7 +23,6 @@ import (
 // TestSnapshotKilled: a node is killed (kill -9) five times at random points of a snapshot, with writers busy. It resumes each time, and in
 // the end the topic's state by key is the table. Then the table is read anew by a signal over REST.
 func TestSnapshotKilled(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

@@ -57,7 +57,16 @@ func TestMain(m *testing.M) {
 		}
 		defer os.RemoveAll(dir)
 		bin, mask = filepath.Join(dir, "millrace"), filepath.Join(dir, "maskorders")
-		for out, pkg := range map[string]string{bin: testkit.Main, mask: "../../../sdk/go/examples/maskorders"} {
+		programs := map[string]string{bin: testkit.Main, mask: "../../../sdk/go/examples/maskorders"}
+		if built := os.Getenv(testkit.BuiltVariable); built != "" {
+			// A node would load the plugins that lie beside the original.
+			if b, err := exec.Command("cp", built, bin).CombinedOutput(); err != nil {
+				fmt.Fprintf(os.Stderr, "copy %s: %v\n%s", built, err, b)
+				return 1
+			}
+			delete(programs, bin)
+		}
+		for out, pkg := range programs {
 			cmd := exec.Command("go", "build", "-o", out, pkg)
 			if testkit.IntegrationOn() { // as make build does; a plain go test would have to compile everything again
 				cmd = exec.Command("go", "build", "-tags", "grpcnotrace", "-o", out, pkg)

@@ -139,7 +139,6 @@ func statusSays(t *testing.T, c fleet.Cluster, connector, text string, want bool
 // TestTableEvents changes tables in ways that the log has no rows for. The copy must become equal to the source,
 // although its topics have three partitions and two tasks read them.
 func TestTableEvents(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: needs PostgreSQL, which -short leaves out")

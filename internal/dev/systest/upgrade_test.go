@@ -18,15 +18,12 @@ import (
 )
 
 // releases are the commits that upgrades begin at.
-var releases = []string{"304200e", "1ca0c546", "bbe71f0f", "bac1e0d2"}
+var releases = []string{"304200e", "1ca0c546", "bbe71f0f", "bac1e0d2", "c68b41e1"}
 
 // TestRollingUpgrade fills a cluster of each release and upgrades it in the order of the Helm chart: the last
 // coordinator and the last worker at the same time, then those before them. Meanwhile a source, a function and a sink
 // work under load. No change is lost or doubled.
 func TestRollingUpgrade(t *testing.T) {
-	if os.Getenv("MILLRACE_UPGRADE") == "" {
-		t.Skip("SKIP: builds the releases; make test-upgrade runs it")
-	}
 	for _, release := range releases {
 		t.Run(release, func(t *testing.T) { rollingUpgrade(t, release) })
 	}

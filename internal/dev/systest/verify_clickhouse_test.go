@@ -15,7 +15,6 @@ import (
 // TestVerifyClickHouse compares each type of MySQL and PostgreSQL with what the clickhouse sink has
 // made of it. Then the copy gets a changed, a missing and an extra row, which --repair mends.
 func TestVerifyClickHouse(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: needs servers, which -short leaves out")

@@ -15,7 +15,6 @@ import (
 // A comparison sees the whole pipeline. A repair keeps the rows of other sinks and other tables, and
 // a table that reaches the sink through a function is never left out silently.
 func TestVerifySeesPipeline(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: needs servers; make test runs it")

@@ -153,7 +153,6 @@ func verified(ctx context.Context, t *testing.T, url string, args ...string) *ve
 
 // What the sql sink makes of each type is what verify takes for equal, whichever the databases are; and any other value of each column is named.
 func TestVerifyTypes(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: needs servers, which -short leaves out")
@@ -304,7 +303,6 @@ func blocks(t *testing.T, page, language string) (out []string) {
 
 // Docs: the guide's tables, connectors and commands on real servers, while other rows change: the commands print what the guide says, and repair leaves nothing.
 func TestGuideVerify(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

@@ -15,16 +15,13 @@ import (
 
 // The leader validates and places connectors of a plugin that only another worker has.
 func TestPluginOfOneWorker(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	t.Run("program", func(t *testing.T) {
 		runPluginOfOneWorker(t, "outside-lines", "--plugin.path", filepath.Dir(buildProgram(t, "../testkit/outside")))
 	})
-	if os.Getenv(testkit.Incumbents) != "" {
-		t.Run("java", func(t *testing.T) {
-			runPluginOfOneWorker(t, javaFileSource, filePluginAndProvider(t.Context(), t, t.TempDir())...)
-		})
-	}
+	t.Run("java", func(t *testing.T) {
+		runPluginOfOneWorker(t, javaFileSource, filePluginAndProvider(t.Context(), t, t.TempDir())...)
+	})
 }
 
 func runPluginOfOneWorker(t *testing.T, class string, flags ...string) {

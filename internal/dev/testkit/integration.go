@@ -8,7 +8,11 @@ import (
 // Main is the import path of the millrace command, for tests that build it.
 const Main = "github.com/millrace/millrace/millrace/cmd/millrace"
 
-// IntegrationVariable switches the integration tests on. make test-integration and make test-go set it.
+// BuiltVariable names a millrace command that the tests use instead of building one. millrace-iceberg
+// must be in the same folder.
+const BuiltVariable = "MILLRACE_BIN"
+
+// IntegrationVariable switches the integration tests on. The gate, the shards and make test-go set it.
 const IntegrationVariable = "MILLRACE_REQUIRE_SERVERS"
 
 // IntegrationOn reports whether tests may start servers, download them, and run programs other than Go.

@@ -94,17 +94,9 @@ func Kafka(t testing.TB) string {
 	return start(t, "kafka")
 }
 
-// Incumbents in the environment has tests ask the real Debezium, Canal and Kafka Connect, as make test-all does.
+// Incumbents in the environment has tests ask the real Debezium, Canal and Kafka Connect, as the shard peers does.
 // Without it they compare with the stored answers, which takes a fraction of the time.
 const Incumbents = "MILLRACE_INCUMBENTS"
-
-// Slow skips a test that takes too long for CI. make test-slow and make test-all run it.
-func Slow(t testing.TB) {
-	t.Helper()
-	if os.Getenv(Incumbents) == "" {
-		t.Skip("SKIP: make test-slow runs this test")
-	}
-}
 
 // Connect returns the URL of the shared Kafka Connect with Debezium, which works on the broker that Kafka returns, starting it on first
 // use. It returns "" unless Incumbents is set: the caller then compares with what Kafka Connect once answered.

@@ -44,7 +44,6 @@ func TestRefusals(t *testing.T) {
 
 // TestGuideRecipes runs bundles for this machine.
 func TestPythonForAnotherPlatform(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	testkit.Integration(t, "downloads")
 	var archive bytes.Buffer

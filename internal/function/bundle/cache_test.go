@@ -71,7 +71,6 @@ func TestOnlyDependenciesCauseAnInstallation(t *testing.T) {
 func TestKeptDependenciesGiveTheSameBundle(t *testing.T) {
 	t.Parallel()
 	testkit.Integration(t, "downloads")
-	testkit.Slow(t)
 	for name, o := range map[string]Options{
 		"python": project(t, "f.py", "@on_change(", "requirements.txt", "six"),
 		"node":   project(t, "index.js", "", "package.json", `{"name":"f"}`),

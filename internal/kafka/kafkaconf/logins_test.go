@@ -23,7 +23,6 @@ const credentialLife = 12 * time.Second
 
 // Transactions continue on the real Kafka while Kerberos tickets and tokens in a file expire.
 func TestLoginsExpireUnderLoad(t *testing.T) {
-	testkit.Slow(t)
 	dir := t.TempDir()
 	keytab, tokenFile := startKDC(t, dir), filepath.Join(dir, "token")
 	broker := startBroker(t, keytab)

@@ -197,7 +197,7 @@ var shortcutMappings = []string{
 func TestShortcutAgreesWithSteps(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	const rows = 1000
-	for n, ends := range [][3]string{
+	for _, ends := range [][3]string{
 		{"postgres", "mariadb", "int"},
 		{"mariadb", "postgres", "varchar(9)"},
 		{"mysql", "postgres", "int"},
@@ -205,9 +205,6 @@ func TestShortcutAgreesWithSteps(t *testing.T) {
 		{"mariadb", "mysql", "int"},
 	} {
 		t.Run(strings.Join(ends[:], "-"), func(t *testing.T) {
-			if n > 1 {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			c := newCopies(t, ends[0], ends[1], ends[2], rows, map[string]string{})
 			for i, mappings := range shortcutMappings {

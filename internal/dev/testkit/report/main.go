@@ -1,13 +1,11 @@
 // Command report reads what `go test -json` prints, shows what a person wants of it, and keeps the time of every test.
 //
-//	go test -json ./... | report -times FILE [-passed FILE]
+//	go test -json ./... | report -times FILE [-count-skips]
 //
 // It prints one line for each package, all that a failed test has printed, and at the end the skipped tests with their
 // reasons, the failures and the slowest tests. FILE gets a line for each package and each test: seconds, processor
-// seconds (packages only), package, test. Its exit status is 1 if a test or a build failed, or if no test ran.
-//
-// With -passed, the run is the first of two. The file then tells the second run which tests to skip, and the summary
-// counts the skipped tests by reason instead of listing them.
+// seconds (packages only), package, test, result (tests only). Its exit status is 1 if a test or a build failed, or if
+// no test ran.
 package main
 
 import (
@@ -21,14 +19,15 @@ import (
 )
 
 type options struct {
-	times, passed string
-	slowest       int
+	times      string
+	slowest    int
+	countSkips bool
 }
 
 func main() {
 	var o options
 	flag.StringVar(&o.times, "times", "", "file for the time of each package and test")
-	flag.StringVar(&o.passed, "passed", "", "file for the tests that a second run need not repeat")
+	flag.BoolVar(&o.countSkips, "count-skips", false, "count the skipped tests by reason instead of listing them")
 	flag.IntVar(&o.slowest, "slowest", 20, "how many of the slowest tests to print")
 	flag.Parse()
 	if err := run(os.Stdin, os.Stdout, o); err != nil {
@@ -53,11 +52,6 @@ func run(in io.Reader, out io.Writer, o options) error {
 		}
 	}
 	s.summary(o)
-	if o.passed != "" {
-		if err := os.WriteFile(o.passed, []byte(s.passed()), 0o644); err != nil {
-			return fmt.Errorf("store the list of passed tests: %w", err)
-		}
-	}
 	if o.times != "" {
 		if err := os.WriteFile(o.times, []byte(s.times()), 0o644); err != nil {
 			return fmt.Errorf("keep the times of the tests: %w", err)

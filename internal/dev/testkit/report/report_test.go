@@ -50,7 +50,9 @@ slowest tests:
 	if printed != want {
 		t.Errorf("printed %q, want %q", printed, want)
 	}
-	if want := "seconds\tprocessor\tpackage\ttest\n53.0\t7.2\tshop/a\t\n3.0\t\tshop/a\tTestSlow\n1.0\t\tshop/a\tTestQuiet\n"; times != want {
+	want = "seconds\tprocessor\tpackage\ttest\tresult\n53.0\t7.2\tshop/a\t\t\n" +
+		"3.0\t\tshop/a\tTestSlow\tpass\n1.0\t\tshop/a\tTestQuiet\tpass\n"
+	if times != want {
 		t.Errorf("times %q, want %q", times, want)
 	}
 }
@@ -74,7 +76,7 @@ func TestWaitingSubtestsDoNotCount(t *testing.T) {
 		fmt.Fprintf(&in, `{"Time":"2026-01-01T00:00:%sZ","Action":%q,"Package":"a","Test":%q}`+"\n", e[0], e[1], e[2])
 	}
 	_, times, err := report(t, in.String())
-	want := "\n7.0\t\ta\tTestA\n4.0\t\ta\tTestA/x/y\n3.0\t\ta\tTestA/x\n"
+	want := "\n7.0\t\ta\tTestA\tpass\n4.0\t\ta\tTestA/x/y\tpass\n3.0\t\ta\tTestA/x\tpass\n"
 	if err != nil || !strings.HasSuffix(times, want) {
 		t.Errorf("times %q, %v; want %q", times, err, want)
 	}
@@ -126,47 +128,24 @@ func TestSkipsAreNamed(t *testing.T) {
 	}
 }
 
-// A second run must skip what passed, and repeat a test that has a skipped subtest.
-func TestListForSecondRun(t *testing.T) {
+func TestSkipsAreCountedByReason(t *testing.T) {
 	s := newSuite(new(strings.Builder))
-	event := func(action, pkg, test, output string) {
-		s.read(fmt.Sprintf(`{"Action":%q,"Package":%q,"Test":%q,"Output":%q}`, action, pkg, test, output))
-	}
-	for _, e := range [][3]string{
-		{"run", "a", "TestA"},
-		{"pass", "a", "TestA"},
-		{"run", "b", "TestA"},
-		{"pass", "b", "TestA"},
-		{"run", "b", "TestB"},
-		{"run", "b", "TestB/x.y"},
-		{"pass", "b", "TestB/x.y"},
-		{"run", "b", "TestB/kafka"},
-		{"output", "b", "TestB/kafka"},
-		{"skip", "b", "TestB/kafka"},
-		{"pass", "b", "TestB"},
-	} {
-		event(e[0], e[1], e[2], "SKIP: needs kafka\n")
-	}
-	event("pass", "a", "", "")
-	event("pass", "b", "", "")
-	if got, want := s.passed(), "a\tcomplete\t^TestA$\nb\tpartial\t^TestA$|^TestB$/^x\\.y$\n"; got != want {
-		t.Errorf("passed tests: %q, want %q", got, want)
-	}
+	s.read(`{"Action":"run","Package":"a","Test":"TestA"}`)
+	s.read(`{"Action":"output","Package":"a","Test":"TestA","Output":"SKIP: needs kafka\n"}`)
+	s.read(`{"Action":"skip","Package":"a","Test":"TestA"}`)
+	s.read(`{"Action":"pass","Package":"a"}`)
 	if got := s.leftOut(); !strings.HasSuffix(got, ": kafka 1\n") {
 		t.Errorf("skipped tests: %q", got)
 	}
 }
 
-func TestSecondRunRepeatsCachedPackages(t *testing.T) {
+func TestCachedPackagesAreMarked(t *testing.T) {
 	var printed strings.Builder
 	s := newSuite(&printed)
 	s.read(`{"Action":"run","Package":"a","Test":"TestA"}`)
 	s.read(`{"Action":"pass","Package":"a","Test":"TestA"}`)
 	s.read(`{"Action":"output","Package":"a","Output":"ok  \ta\t(cached)\n"}`)
 	s.read(`{"Action":"pass","Package":"a"}`)
-	if got := s.passed(); got != "" {
-		t.Errorf("the second run skips %q", got)
-	}
 	if !strings.Contains(printed.String(), "(cached)") {
 		t.Errorf("the output does not say that the result is cached: %q", &printed)
 	}

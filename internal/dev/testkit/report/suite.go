@@ -213,7 +213,7 @@ func (s *suite) summary(o options) {
 	for _, p := range s.ended {
 		for _, t := range p.tests {
 			count[t.result]++
-			if t.result == "skip" && o.passed == "" {
+			if t.result == "skip" && !o.countSkips {
 				fmt.Fprintf(s.out, "skipped: %s %s\n%s\n", p.name, t.name, reasons(t.output))
 			}
 			if !strings.Contains(t.name, "/") {
@@ -226,7 +226,7 @@ func (s *suite) summary(o options) {
 	for _, t := range all[:min(o.slowest, len(all))] {
 		fmt.Fprintf(s.out, "%7.1f s  %s %s\n", t.took.Seconds(), t.pkg, t.name)
 	}
-	if o.passed != "" {
+	if o.countSkips {
 		fmt.Fprint(s.out, s.leftOut())
 	}
 	for _, f := range s.failures {
@@ -243,14 +243,15 @@ func (s *suite) times() string {
 	}
 	var lines []line
 	for _, p := range s.ended {
-		lines = append(lines, line{p.took, fmt.Sprintf("%.1f\t%.1f\t%s\t", p.took.Seconds(), p.cpu.Seconds(), p.name)})
+		lines = append(lines, line{p.took, fmt.Sprintf("%.1f\t%.1f\t%s\t\t", p.took.Seconds(), p.cpu.Seconds(), p.name)})
 		for _, t := range p.tests {
-			lines = append(lines, line{t.took, fmt.Sprintf("%.1f\t\t%s\t%s", t.took.Seconds(), p.name, t.name)})
+			text := fmt.Sprintf("%.1f\t\t%s\t%s\t%s", t.took.Seconds(), p.name, t.name, t.result)
+			lines = append(lines, line{t.took, text})
 		}
 	}
 	slices.SortStableFunc(lines, func(a, b line) int { return cmp.Compare(b.took, a.took) })
 	var out strings.Builder
-	out.WriteString("seconds\tprocessor\tpackage\ttest\n")
+	out.WriteString("seconds\tprocessor\tpackage\ttest\tresult\n")
 	for _, l := range lines {
 		out.WriteString(l.text + "\n")
 	}
