@@ -77,12 +77,14 @@ func releasedFiles() (files []string) {
 	return files
 }
 
+func releasedFile(sources, steps, targets string) string {
+	return fmt.Sprintf("{pipeline: p, sources: [%s], steps: [%s], targets: [%s]}", sources, steps, targets)
+}
+
 // filesOfRelease4 adds the sources, steps and targets that came with the release bac1e0d2.
 func filesOfRelease4() []string {
 	const source, target = "{name: s0, url: 'mysql://u@db/shop'}", "{name: t0, url: 'postgres://l@dw/copy'}"
-	file := func(sources, steps, targets string) string {
-		return fmt.Sprintf("{pipeline: p, sources: [%s], steps: [%s], targets: [%s]}", sources, steps, targets)
-	}
+	file := releasedFile
 	return append(releasedFiles(),
 		file(`{name: s0, url: 'file:///in/a*.csv', key: [id], columns: {n: int}}, {name: s1, url: 'kafka://k/b'},
 			{name: s2, url: 'webhook://u:p@localhost:8090/c'}, {name: s3, url: 'https://api/d', key: [id]}`, "", target),
@@ -92,6 +94,21 @@ func filesOfRelease4() []string {
 			{name: t2, url: 'https://hook/a'}, {name: t3, url: 'mongodb://dw/copy', tables: [a], steps: [{mapping: keep}]},
 			{name: t4, url: 'clickhouse://dw/copy', for: analytics, layout: {a: {order_by: [n]}}}`),
 		file(source, "", `{name: t0, url: 'postgres://l@dw/copy', for: application, types: {a.n: smallint}}`),
+	)
+}
+
+// filesOfRelease5 adds the keys that came with the release c68b41e1.
+func filesOfRelease5() []string {
+	const source, target = "{name: s0, url: 'mysql://u@db/shop'}", "{name: t0, url: 'postgres://l@dw/copy'}"
+	return append(filesOfRelease4(),
+		releasedFile(`{name: s0, url: 'file:///in/a*.csv', key: [id], complete: newest},
+			{name: s1, url: 'https://api/d', key: [id], complete: all}`, "", target),
+		releasedFile(`{name: s0, url: 'mysql://u@db/shop', context: {table: app_context, exclude: [token]}},
+			{name: s1, url: 'postgres://u@db/shop', context: {prefix: app}}`, "", target),
+		releasedFile(source, "{function: f, on_slow: queue, order_by: [order_id]}", target),
+		releasedFile(source, "", `{name: t0, url: 'kafka:///${table}', truncations: omit},
+			{name: t1, function: f, per: transaction}, {name: t2, url: 'https://hook/a', order_by: [order_id]}`),
+		releasedFile(source, "", "{name: t0, url: 'postgres://l@dw/copy', take_over: [t3f9a01c2d4-7b20e5]}"),
 	)
 }
 
@@ -131,7 +148,7 @@ func releasedPipelines(t *testing.T, release string, files []string) (stored []*
 func TestChangeOfReleasedPipelines(t *testing.T) {
 	t.Parallel()
 	stored := slices.Concat(releasedPipelines(t, "bbe71f0f", releasedFiles()),
-		releasedPipelines(t, "bac1e0d2", filesOfRelease4()))
+		releasedPipelines(t, "bac1e0d2", filesOfRelease4()), releasedPipelines(t, "c68b41e1", filesOfRelease5()))
 	for _, old := range stored {
 		spec := old.Spec
 		spec.Verify = &api.VerifySettings{Every: "1h"}

@@ -21,18 +21,23 @@ type paidService struct{ calls, delayMS atomic.Int64 }
 
 // deployPaid deploys a function that calls a new service for each change.
 func (n node) deployPaid(name string) *paidService {
-	s := &paidService{}
+	s, command := startPaidService(n.t)
+	output(n.t, n.command("function", "deploy", name, "--command", command, "--start-timeout", "2m"))
+	return s
+}
+
+// startPaidService returns a new service, and the command of a function that calls it.
+func startPaidService(t *testing.T) (s *paidService, command string) {
+	s = &paidService{}
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		s.calls.Add(1)
 		time.Sleep(time.Duration(s.delayMS.Load()) * time.Millisecond)
 	}))
-	n.t.Cleanup(server.Close)
+	t.Cleanup(server.Close)
 	here, err := filepath.Abs(".")
-	check(n.t, err)
-	command := fmt.Sprintf("env PYTHONPATH=%s/../../../sdk/python/src %s %[1]s/testdata/call_service.py %[3]s",
-		here, testkit.PythonWith(n.t, "grpc"), server.URL)
-	output(n.t, n.command("function", "deploy", name, "--command", command, "--start-timeout", "2m"))
-	return s
+	check(t, err)
+	return s, fmt.Sprintf("env PYTHONPATH=%s/../../../sdk/python/src %s %[1]s/testdata/call_service.py %[3]s",
+		here, testkit.PythonWith(t, "grpc"), server.URL)
 }
 
 func TestPlannedCallsAreTheRealOnes(t *testing.T) {

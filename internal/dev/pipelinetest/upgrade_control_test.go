@@ -16,12 +16,16 @@ import (
 
 // TestControlStoredByVersion4 continues from the parked changes, repairs, cut-over and inferred
 // table of the fourth release. The README beside the archive describes them.
-func TestControlStoredByVersion4(t *testing.T) {
+func TestControlStoredByVersion4(t *testing.T) { continueStoredControl(t, "version-4") }
+
+func TestControlStoredByVersion5(t *testing.T) { continueStoredControl(t, "version-5") }
+
+func continueStoredControl(t *testing.T, version string) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	u := newControlUpgrade(t, unpackRelease(t, "version-4/control.tar.gz"))
+	u := newControlUpgrade(t, unpackRelease(t, version+"/control.tar.gz"))
 	u.restoreMariaDB()
-	u.continueWith(bin, "confirm", "asks")
+	u.continueWith(bin)
 }
 
 // TestUpgradeOfControl is TestUpgrade for these pipelines.
@@ -34,7 +38,7 @@ func TestUpgradeOfControl(t *testing.T) {
 	if *newArchive != "" {
 		u.pack(*newArchive, map[string][]byte{}, "incoming")
 	}
-	u.continueWith(bin, "verify", "asks", "--repair") // the release's advice
+	u.continueWith(bin)
 }
 
 // controlUpgrade needs only one MariaDB. Each pipeline has the name of its table.
@@ -50,20 +54,22 @@ func newControlUpgrade(t *testing.T, dir string) controlUpgrade {
 	return controlUpgrade{u, u.createDatabase("mariadb", "copies", "loader")}
 }
 
-func (u controlUpgrade) createPipelines() {
-	spec := func(name string) api.PipelineSpec {
-		return api.PipelineSpec{
-			Name: name, Tables: []string{name}, Verify: &api.VerifySettings{Every: "off"},
-			Sources: []api.PipelineSource{{URL: u.sourceURL(), Config: u.sourceSettings()}},
-			Targets: []api.PipelineTarget{{Name: "copy", URL: movableURL(u.copies)}},
-		}
+// spec returns a pipeline that copies the table of the same name.
+func (u controlUpgrade) spec(name string) api.PipelineSpec {
+	return api.PipelineSpec{
+		Name: name, Tables: []string{name}, Verify: &api.VerifySettings{Every: "off"},
+		Sources: []api.PipelineSource{{URL: u.sourceURL(), Config: u.sourceSettings()}},
+		Targets: []api.PipelineTarget{{Name: "copy", URL: movableURL(u.copies)}},
 	}
-	parks, asks, inferred := spec("parks"), spec("asks"), spec("inferred")
+}
+
+func (u controlUpgrade) createPipelines() {
+	parks, asks, inferred := u.spec("parks"), u.spec("asks"), u.spec("inferred")
 	parks.Steps = []api.PipelineStep{{Mapping: `row.v != "bad" ? keep : fail("bad value")`, OnError: "park"}}
 	asks.Verify, asks.Targets[0].OnExisting = nil, "adopt"
 	inferred.Tables = nil
 	inferred.Sources[0] = api.PipelineSource{URL: "file:///proc/self/cwd/incoming/inferred*.csv", Config: lastingTopics()}
-	for _, s := range []api.PipelineSpec{parks, spec("repaired"), asks, spec("moved"), inferred} {
+	for _, s := range []api.PipelineSpec{parks, u.spec("repaired"), asks, u.spec("moved"), inferred} {
 		check(u.t, u.applySpec(s))
 	}
 }
@@ -88,10 +94,13 @@ func (u controlUpgrade) awaitParked() {
 	})
 }
 
+// numberedRows creates a table. The number of its rows must follow.
+const numberedRows = "CREATE TABLE {t} (id int PRIMARY KEY, v varchar(9)); " +
+	"INSERT INTO {t} SELECT seq, 'a' FROM seq_1_to_"
+
 func (u controlUpgrade) beginWith(program string) {
-	const create = "CREATE TABLE {t} (id int PRIMARY KEY, v varchar(9)); INSERT INTO {t} SELECT seq, 'a' FROM seq_1_to_"
-	u.write(create+"3", "parks", "repaired", "asks", "moved")
-	execute(u.t, u.copies.db, strings.ReplaceAll(create+"500", "{t}", "asks"))
+	u.write(numberedRows+"3", "parks", "repaired", "asks", "moved")
+	execute(u.t, u.copies.db, strings.ReplaceAll(numberedRows+"500", "{t}", "asks"))
 	u.addFile("inferred1.csv", "1,a,1.25\n")
 	u.launch(program)
 	u.createPipelines()
@@ -118,7 +127,7 @@ func (u controlUpgrade) beginWith(program string) {
 }
 
 // continueWith starts a program on the release's data. Another load would overwrite a witness.
-func (u controlUpgrade) continueWith(program string, confirmation ...string) {
+func (u controlUpgrade) continueWith(program string) {
 	for _, name := range []string{"parks", "repaired", "moved", "inferred"} {
 		execute(u.t, u.copies.db, "UPDATE "+name+" SET v = 'witness' WHERE id = 1")
 	}
@@ -140,7 +149,7 @@ func (u controlUpgrade) continueWith(program string, confirmation ...string) {
 
 	u.awaitStatus("asks", "repair-unconfirmed")
 	u.requireRows("SELECT count(*) FROM asks", "500")
-	output(u.t, u.pipeline(confirmation...))
+	output(u.t, u.pipeline("confirm", "asks"))
 	u.wait("asks")
 	u.requireRows("SELECT id, v FROM asks", "1 a", "2 a", "3 later")
 

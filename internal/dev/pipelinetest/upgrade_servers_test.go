@@ -140,6 +140,7 @@ func (u *upgrade) launch(program string) {
 		"--plugin.path", filepath.Join(u.dir, "plugins"), "--lease-ms", "10000", // for about 50 tasks on a busy machine
 		"--raft-snapshot-entries", "20", "--raft-snapshot-interval-ms", "500", "--raft-trailing-entries", "5",
 	}}
+	u.fleet.Env = []string{"PATH=" + os.Getenv("PATH") + ":" + u.dir} // for the commands of functions
 	for name, address := range map[string]string{
 		"MARIADB": u.mariadb.Addr, "POSTGRES": u.postgres.Addr, "CLICKHOUSE": u.clickhouse.Addr, "SEARCH": u.search.Addr(),
 	} {
@@ -172,8 +173,8 @@ func (u *upgrade) store(archive string) {
 	u.pack(archive, dumps, lakeHome+"/lake")
 }
 
-// pack writes an archive of the node and MariaDB, with further dumps and a folder.
-func (u *upgrade) pack(archive string, dumps map[string][]byte, folder string) {
+// pack writes an archive of the node and MariaDB, with further dumps and folders.
+func (u *upgrade) pack(archive string, dumps map[string][]byte, folders ...string) {
 	t := u.t
 	if _, err := os.Stat(archive); err == nil {
 		t.Fatalf("%s exists; it stands for the data of users", archive)
@@ -187,8 +188,10 @@ func (u *upgrade) pack(archive string, dumps map[string][]byte, folder string) {
 		check(t, os.WriteFile(filepath.Join(u.dir, "dumps", name), text, 0o600))
 	}
 	execute(t, u.source.db, "FLUSH BINARY LOGS") // closes the first file
-	output(t, exec.Command("tar", "-czf", archive, "-C", u.dir, "--owner=0", "--group=0", "--exclude=*.classes",
-		"node", "report.json", "dumps", "binlog/binlog.000001", folder))
+	tar := exec.Command("tar", "-czf", archive, "-C", u.dir, "--owner=0", "--group=0", "--exclude=*.classes",
+		"node", "report.json", "dumps", "binlog/binlog.000001")
+	tar.Args = append(tar.Args, folders...)
+	output(t, tar)
 }
 
 // dumpClickHouse returns a list of statements.

@@ -31,6 +31,8 @@ func TestStoredByVersion3(t *testing.T) { continueStored(t, "version-3") }
 
 func TestStoredByVersion4(t *testing.T) { continueStored(t, "version-4") }
 
+func TestStoredByVersion5(t *testing.T) { continueStored(t, "version-5") }
+
 func continueStored(t *testing.T, version string) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
