@@ -5,6 +5,9 @@ const (
 	pipelinetest = "internal/dev/pipelinetest"
 )
 
+// guardCases are the common cases of table targets that test I10.
+const guardCases = "events/guard*/crashes=false"
+
 // gate has the suites that CI runs after make test and make lint. It must contain each test that
 // docs/reference/tested-systems.md names for a guarantee.
 var gate = []suite{
@@ -24,7 +27,7 @@ var gate = []suite{
 				TestPostgresThroughKills TestSharedFirstLoad/postgres TestLedger
 				TestFunctionVersions TestFunctionCanary TestFunctionInSource TestFunctionInSink
 				TestDeadLetters TestPoisonRows TestSourceDeadLetters
-				TestRestoreIntoFreshCluster TestRefusedConfigs TestFunctionRefusals
+				TestRestoreIntoFreshCluster TestLeaderKilledTasksGoOn TestRefusedConfigs TestFunctionRefusals
 				TestBigTransaction TestBigValue TestSingleNode
 				TestSickConnectorsContained TestDeadlyTask
 				TestPipelineBigTransaction TestPipelineKeepsBalances
@@ -36,11 +39,13 @@ var gate = []suite{
 				TestTablesHaveOneOwner/postgres TestCutoverClosesTheTarget/postgres TestRestoredCluster
 				TestRenamedFieldStaysMasked TestMaskOutlastsRenamedDelivery TestReplay
 				TestRecipeValidate/mariadb TestRecipeNotify/mariadb TestRecipeAudit/mariadb TestRecipePublish/postgres
-				TestStoredByVersion5 TestControlStoredByVersion5`,
+				TestStoredByVersion5 TestControlStoredByVersion5 TestOrdersStoredByVersion5`,
 			"connectors/mysqlcdc":       "TestRefusals TestCompressedTransaction",
 			"connectors/postgrescdc":    "TestRefusals TestConfirmedWhenDurable TestBigTransaction",
-			"connectors/sqlsink":        "TestSlicesCommitStatesOfTheSource",
-			"connectors/clickhousesink": "TestLateDeleteLeavesNewerRows",
+			"connectors/sqlsink":        "TestSlicesCommitStatesOfTheSource TestTableCases/*/" + guardCases,
+			"connectors/clickhousesink": "TestLateDeleteLeavesNewerRows TestTableCases/*/" + guardCases,
+			"connectors/searchsink":     "TestTableCases/" + guardCases,
+			"connectors/iceberg/sink":   "TestTableCases/" + guardCases,
 		},
 		// make test has run these packages, which need no server.
 		inTargets: selection{

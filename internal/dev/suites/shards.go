@@ -108,7 +108,7 @@ var connectorShards = []suite{
 	{
 		name: "cluster", subject: "failover, health, offsets, metrics and the REST API",
 		tests: selection{systest: `
-			TestOperateCluster TestLeaderKilledTasksGoOn TestAnyNodeAnswers TestPortTaken TestUnusedMethodsAreLeftOut
+			TestOperateCluster TestAnyNodeAnswers TestPortTaken TestUnusedMethodsAreLeftOut
 			TestSickTaskMoves TestRetriesInPlace TestStalled TestHealthIsShownEverywhere TestMendedConfig
 			TestStoppedSinkCommitsWhatIsFlushed TestAlteredOffsetsOfFileSink TestAlteredOffsetsOfSourceAndSQLSink
 			TestOffsetsOfStoppedConnectorAreFinal TestTopicsOfConnector TestLoggers TestConnectorLogs TestFollowLogs
@@ -327,7 +327,7 @@ var releaseShards = []suite{
 	{
 		name: "upgrade-pipelines", subject: "stored data of all releases, and running pipelines of the last one",
 		targets:   []string{"test-upgrade"},
-		inTargets: selection{pipelinetest: "TestUpgrade TestUpgradeOfControl"},
+		inTargets: selection{pipelinetest: "TestUpgrade TestUpgradeOfControl TestUpgradeOfOrders"},
 		tests: selection{
 			systest: "TestStoredByVersion1 TestStoredByVersion2 TestIcebergOfVersion2",
 			pipelinetest: `TestStoredByVersion3 TestStoredByVersion4 TestControlStoredByVersion4
@@ -342,7 +342,7 @@ var releaseShards = []suite{
 	{
 		name: "install", subject: "go install from a git URL, the Go SDK in another module, and the demo",
 		targets: []string{"test-system"},
-		tests:   selection{systest: "TestInstallFromURL"},
+		tests:   selection{pipelinetest: "TestInstallFromURL"},
 	},
 	{name: "soak", subject: "random faults on real processes; needs root", targets: []string{"soak MINUTES=3 SOAK=-seed=1"}},
 	{name: "linux-arm64", subject: "the programs compile", targets: []string{"release-program-linux-arm64"}},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"path"
 	"regexp"
 	"slices"
@@ -109,6 +110,10 @@ func (n testName) matches(test string) bool {
 // goPattern returns the argument of -test.run or -test.skip for some names. It is empty for a whole
 // package.
 func goPattern(names []testName) string {
+	// Go uses the first alternative that fits. A longer name in front would keep a test from being skipped.
+	names = slices.SortedFunc(slices.Values(names), func(a, b testName) int {
+		return cmp.Or(cmp.Compare(len(a), len(b)), slices.Compare(a, b))
+	})
 	var alternatives []string
 	for _, name := range names {
 		if len(name) == 0 {
@@ -120,7 +125,5 @@ func goPattern(names []testName) string {
 		}
 		alternatives = append(alternatives, strings.Join(elements, "/"))
 	}
-	// Go uses the first alternative that fits, and does not skip a test if that one names a subtest.
-	slices.Sort(alternatives)
 	return strings.Join(slices.Compact(alternatives), "|")
 }
