@@ -31,21 +31,46 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
 
-  slow:
+  list-shards:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 10
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+      - id: list
+        run: echo "names=$(make -s slow-shards | cut -d ' ' -f 1 | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
+
+  shard:
+    needs: list-shards
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90 # with empty caches
+    strategy:
+      fail-fast: false
+      matrix:
+        name: ${{ fromJSON(needs.list-shards.outputs.names) }}
+    # Some shards create namespaces and containers of their own.
     container:
       image: golang:1.26-bookworm
-      options: --init --shm-size 1g
+      options: --init --shm-size 1g --privileged
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the tests of upgrades build earlier releases
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: make install-test-tools
-      - run: make test-slow WITH=test-iceberg
+      - run: make install-test-tools EXTRA=release
+      - if: matrix.name == 'rust'
+        uses: dtolnay/rust-toolchain@stable
+      - run: make slow SHARD="$SHARD"
+        env:
+          SHARD: ${{ matrix.name }}
 
   # This needs Go's online database, so it is no part of .ci/run.
   vulnerabilities:
