@@ -22,7 +22,7 @@ import (
 func TestCompose(t *testing.T) {
 	base := os.Getenv("MILLRACE_COMPOSE_URL")
 	if base == "" {
-		t.Skip("SKIP: needs the containers of make test-compose, which make test-all runs")
+		t.Skip("SKIP: needs the containers of make test-compose")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

@@ -17,7 +17,7 @@ import (
 )
 
 // rowsOf the initial table: enough that the first kill hits its snapshot. SYSTEST_ROWS=200000 is the long form, which
-// make test-all runs.
+// the shard scale runs.
 func rowsOf(t *testing.T) int {
 	if s := os.Getenv("SYSTEST_ROWS"); s != "" {
 		n, err := strconv.Atoi(s)

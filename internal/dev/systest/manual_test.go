@@ -41,7 +41,7 @@ var notRun = []struct{ page, begins, reason string }{
 	{"search-by-meaning.md", "", "TestGuideSearchByMeaning runs the page"},
 	{"whole-databases.md", "CREATE SCHEMA", "TestKeyLossWithGuardOfGuide runs it"},
 	{"files.md", "SET VARIABLE", "the tests of internal/dev/pipelinetest run it in DuckDB"},
-	{"files.md", "S3_URL=", "make test-integration runs these tests, on a server of its own"},
+	{"files.md", "S3_URL=", "the shard files runs these tests, on a server of its own"},
 	{"recipes.md", "", "TestGuideRecipes runs the page"},
 	{"oracle.md", "", "no Oracle server can be had"},
 	{"go-connectors.md", "", "TestGoConnectorGuide builds and runs the page"},
@@ -55,9 +55,9 @@ var notRun = []struct{ page, begins, reason string }{
 
 // elsewhere are lines of shell blocks that another test runs.
 var elsewhere = []struct{ line, test string }{
-	{"make demo", "make test-all"},
+	{"make demo", "the shard install"},
 	{"make test ", "CI"},
-	{"make build", "make test-all"},
+	{"make build", "CI"},
 }
 
 const (

@@ -94,7 +94,7 @@ func Kafka(t testing.TB) string {
 	return start(t, "kafka")
 }
 
-// Incumbents in the environment has tests ask the real Debezium, Canal and Kafka Connect, as the shard peers does.
+// Incumbents in the environment has tests ask the real Debezium, Canal and Kafka Connect, as in the shard "peers".
 // Without it they compare with the stored answers, which takes a fraction of the time.
 const Incumbents = "MILLRACE_INCUMBENTS"
 
