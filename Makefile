@@ -80,7 +80,7 @@ test: ## unit tests, simulation, and the system tests of the main job; needs onl
 	  internal/dev/testkit/lanes ./... | $(CACHE)/report -times $(TIMES) -count-skips -slowest 5
 	@echo 'Passed: the unit tests, the simulation, and the system tests of the main job.'
 	@echo 'Left out: the skipped tests above, the other system tests, the race detector, Iceberg, the operator and other SDKs.'
-	@echo 'To run those: make install-test-tools test-all; make slow-shards lists its parts'
+	@echo 'To run those, as root: make install-test-tools test-integration; make slow-shards lists the rest'
 
 .PHONY: install-test-tools
 install-test-tools: ## installs the programs for lint and test-integration, as root on Debian; EXTRA='docker release' adds more
@@ -189,6 +189,11 @@ soak: build ## random faults on real processes for MINUTES, all changes compared
 	go build -o bin/maskorders ./sdk/go/examples/maskorders
 	$(SERVERS) install mysql kafka
 	bin/soak -dir $(CACHE)/soak -minutes $(MINUTES) -json $(CACHE)/soak.json $(SOAK)
+
+# Without root, the soak leaves out the faults of networks and disks.
+.PHONY: require-root
+require-root:
+	@[ "$$(id -u)" = 0 ] || { echo 'this shard needs root' >&2; exit 1; }
 
 # A JVM may take some time to start where others keep the machine busy.
 CONFORM := go run $(MAIN) function test --timeout 1m

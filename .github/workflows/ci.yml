@@ -19,10 +19,11 @@ jobs:
     if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
     timeout-minutes: 120
-    # .ci/run needs root on Debian. The tests kill processes, which an init must reap.
+    # .ci/run needs root on Debian. The tests kill processes, which an init must reap, and mount
+    # small file systems to fill them.
     container:
       image: golang:1.26-bookworm
-      options: --init --shm-size 1g
+      options: --init --shm-size 1g --privileged
     steps:
       - uses: actions/checkout@v5
         with:

@@ -63,7 +63,7 @@ func TestSuitesNameExistingTests(t *testing.T) {
 		if _, err := files.inputFiles(t.Context(), withoutImports(s.inputs)); err != nil {
 			t.Errorf("%s: %v", s.name, err)
 		}
-		for _, selected := range []selection{s.tests, s.raced, s.inTargets} {
+		for _, selected := range []selection{s.tests, s.raced, s.byMake} {
 			for key, list := range selected {
 				var existing []string
 				for folder, names := range tests {

@@ -18,6 +18,7 @@ func execute(ctx context.Context, t tree, s suite) error {
 	for _, arguments := range s.targets {
 		cmd := exec.CommandContext(ctx, "make", strings.Fields("--no-print-directory "+arguments)...)
 		cmd.Dir, cmd.Stdout, cmd.Stderr = t.root, os.Stdout, os.Stderr
+		cmd.Env = s.environment()
 		if err := cmd.Run(); err != nil {
 			return fmt.Errorf("make %s: %w", arguments, err)
 		}
@@ -27,6 +28,12 @@ func execute(ctx context.Context, t tree, s suite) error {
 		failures = append(failures, run.execute(ctx, t, s))
 	}
 	return errors.Join(failures...)
+}
+
+// environment returns the variables for a suite's commands. The options of the calling make must not
+// select tests or hide failures.
+func (s suite) environment() []string {
+	return slices.Concat(os.Environ(), []string{"MAKEFLAGS=", "RUN=", "RACE="}, s.env)
 }
 
 // moduleRun has the tests of a suite in one Go module.
@@ -84,9 +91,9 @@ func (r *moduleRun) execute(ctx context.Context, t tree, s suite) error {
 	}
 	cmd := exec.CommandContext(ctx, t.path("internal/dev/testkit/servers/servers"), "run",
 		"make", "--no-print-directory", "test-go",
-		"IN="+r.module, "PKG="+strings.Join(packages, " "), "RUN=", "RACE=", "TIMES="+base+".tsv")
+		"IN="+r.module, "PKG="+strings.Join(packages, " "), "TIMES="+base+".tsv")
 	cmd.Dir, cmd.Stdout, cmd.Stderr = t.root, os.Stdout, os.Stderr
-	cmd.Env = slices.Concat(os.Environ(), s.env, []string{
+	cmd.Env = slices.Concat(s.environment(), []string{
 		"SELECTION=" + base + ".selection", "RACED=^(" + strings.Join(raced, "|") + ")$",
 		"MILLRACE_BIN=" + t.path("bin/millrace"),
 	})

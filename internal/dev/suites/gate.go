@@ -45,10 +45,10 @@ var gate = []suite{
 			"connectors/sqlsink":        "TestSlicesCommitStatesOfTheSource TestTableCases/*/" + guardCases,
 			"connectors/clickhousesink": "TestLateDeleteLeavesNewerRows TestTableCases/*/" + guardCases,
 			"connectors/searchsink":     "TestTableCases/" + guardCases,
-			"connectors/iceberg/sink":   "TestTableCases/" + guardCases,
+			"connectors/iceberg/sink":   "TestTableCases/*/" + guardCases,
 		},
-		// make test has run these packages, which need no server.
-		inTargets: selection{
+		// These packages need no server, so make test runs all their tests.
+		byMake: selection{
 			"internal/dev/sim": all, "internal/dev/archtest": all, "internal/dev/suites": all,
 			"internal/pipeline/control": all, "internal/function/dispatch": all,
 			"connectors/internal/cdc/snapshot": all,
@@ -64,12 +64,15 @@ var gate = []suite{
 		tests: selection{
 			"connectors/iceberg/lake": all, "connectors/iceberg/sink": all,
 		},
-		inputs: []string{"Makefile", "internal/dev/suites", "internal/dev/testkit", "deps:connectors/iceberg"},
+		inputs: []string{
+			"Makefile", "internal/dev/suites", "internal/dev/testkit", "docs/reference/connector-iceberg.md",
+			"deps:connectors/iceberg",
+		},
 	},
 	{
 		name: "operator", subject: "the Kubernetes operator",
-		targets:   []string{"test-operator"},
-		inTargets: selection{"deploy/operator/...": all},
+		targets: []string{"test-operator"},
+		byMake:  selection{"deploy/operator/...": all},
 		inputs: []string{
 			"Makefile", "go.mod", "go.sum", "internal/dev/testkit", "deploy/helm", "docs/guides/kubernetes.md",
 			"deps:deploy/operator", "deps:millrace/cmd/millrace",

@@ -8,14 +8,16 @@ import (
 	"path/filepath"
 )
 
-// toolVersions prints the versions of the programs that build and run the tests.
-const toolVersions = "go version; python3 --version; node --version; java -version 2>&1; true"
+// describeSetup prints the versions of the programs that build and run the tests, and the variables
+// that select other flags, servers or sizes.
+const describeSetup = `go version; python3 --version; node --version; java -version 2>&1
+env | grep -E '^(GOFLAGS|KAFKA_BROKERS|(SYSTEST|SCALE)_.*|(MYSQL|POSTGRES|MONGO)_VERSION|[A-Z3]*_(DSN|URL))=' | sort`
 
 // passes records which suites have passed with which inputs. All clones on a machine share it.
 type passes struct {
 	dir string
-	// tools identifies the compilers and interpreters. After their upgrade, all suites run again.
-	tools string
+	// setup is the output of describeSetup. A pass counts only for the same setup.
+	setup string
 }
 
 func openPasses(ctx context.Context) (passes, error) {
@@ -27,16 +29,16 @@ func openPasses(ctx context.Context) (passes, error) {
 		}
 		home = filepath.Join(user, ".cache", "millrace", "servers")
 	}
-	tools, err := output(ctx, "", "bash", "-c", toolVersions)
+	setup, err := output(ctx, "", "bash", "-c", describeSetup)
 	if err != nil {
 		return passes{}, err
 	}
-	p := passes{dir: filepath.Join(home, "passed"), tools: tools}
+	p := passes{dir: filepath.Join(home, "passed"), setup: setup}
 	return p, os.MkdirAll(p.dir, 0o755)
 }
 
 func (p passes) file(name, inputs string) string {
-	return filepath.Join(p.dir, fmt.Sprintf("%s-%x", name, sha256.Sum256([]byte(p.tools+inputs))))
+	return filepath.Join(p.dir, fmt.Sprintf("%s-%x", name, sha256.Sum256([]byte(p.setup+inputs))))
 }
 
 func (p passes) has(name, inputs string) bool {

@@ -29,12 +29,16 @@ func newRunner(ctx context.Context, root string) (runner, error) {
 // runAll runs all suites even if some fail, and prints a table of the results. It skips a suite that
 // has passed with the same inputs, if maySkip allows that.
 func (r runner) runAll(ctx context.Context, suites []suite, maySkip func(suite) bool) error {
+	_, built, err := r.hashInputs(ctx, nil)
+	if err != nil {
+		return err
+	}
 	var summary strings.Builder
 	var failed []string
 	table := tabwriter.NewWriter(&summary, 0, 0, 2, ' ', 0)
 	for _, s := range suites {
 		began := time.Now()
-		skipped, err := r.run(ctx, s, maySkip(s))
+		skipped, err := r.run(ctx, s, maySkip(s), built)
 		took := time.Since(began)
 		result := "passed"
 		switch {
@@ -59,35 +63,39 @@ func (r runner) runAll(ctx context.Context, suites []suite, maySkip func(suite) 
 	return nil
 }
 
-func (r runner) run(ctx context.Context, s suite, maySkip bool) (skipped bool, err error) {
-	t, before, err := r.hashInputs(ctx, s)
+// run runs one suite. built is the hash of the working tree that the programs were built from.
+func (r runner) run(ctx context.Context, s suite, maySkip bool, built string) (skipped bool, err error) {
+	t, inputs, err := r.hashInputs(ctx, s.inputs)
 	if err != nil {
 		return false, err
 	}
-	if maySkip && r.passes.has(s.name, before) {
+	if maySkip && r.passes.has(s.name, inputs) {
 		return true, nil
 	}
 	// A failure or an interruption cancels an earlier pass.
-	if err := r.passes.remove(s.name, before); err != nil {
+	if err := r.passes.remove(s.name, inputs); err != nil {
 		return false, err
 	}
 	fmt.Fprintf(r.out, "\nsuites: running %s (%s)\n", s.name, s.subject)
 	if err := r.execute(ctx, t, s); err != nil {
 		return false, err
 	}
-	// After an edit during the run, it is unknown which version the tests saw.
-	_, after, err := r.hashInputs(ctx, s)
-	if err != nil || after != before {
+	_, now, err := r.hashInputs(ctx, nil)
+	if err != nil {
 		return false, err
 	}
-	return false, r.passes.add(s.name, before)
+	if now != built {
+		fmt.Fprintf(r.out, "suites: files have changed since the build, so the pass of %s is not recorded\n", s.name)
+		return false, nil
+	}
+	return false, r.passes.add(s.name, inputs)
 }
 
-func (r runner) hashInputs(ctx context.Context, s suite) (tree, string, error) {
+func (r runner) hashInputs(ctx context.Context, inputs []string) (tree, string, error) {
 	t, err := readTree(ctx, r.root)
 	if err != nil {
 		return tree{}, "", err
 	}
-	hash, err := t.hash(ctx, s.inputs)
+	hash, err := t.hash(ctx, inputs)
 	return t, hash, err
 }

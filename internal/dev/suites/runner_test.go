@@ -66,7 +66,7 @@ func TestOnlyChangedSuitesRunAgain(t *testing.T) {
 	r.expect("whole")
 	r.write("lib/lib.go", "package lib // changed\n")
 	r.expect("module whole")
-	r.passes.tools = "a newer compiler"
+	r.passes.setup = "a newer compiler"
 	r.expect("module whole")
 }
 
@@ -84,14 +84,10 @@ func TestFailedSuiteRunsAgain(t *testing.T) {
 
 func TestEditDuringRunProvesNothing(t *testing.T) {
 	r := newTrial(t)
-	r.write("README.md", "old")
-	r.during = func(s suite) error {
-		if s.name == "whole" {
-			r.write("README.md", "new")
-		}
+	r.during = func(suite) error {
+		r.write("lib/lib.go", "package lib // changed\n")
 		return nil
 	}
 	r.expect("module whole")
-	r.write("README.md", "old")
-	r.expect("whole")
+	r.expect("module whole") // The second suite also ran with the programs from before the edit.
 }

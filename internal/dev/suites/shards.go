@@ -28,7 +28,7 @@ var packageShards = []suite{
 		name: "mysql", subject: "the MySQL and MariaDB source, and the code that the database sources share",
 		raced: selection{
 			"connectors/mysqlcdc": all, "connectors/oraclecdc": all,
-			"connectors/internal/cdc": all, "connectors/internal/cdc/rowstate": all,
+			"connectors/internal/cdc/...": all,
 		},
 	},
 	{
@@ -62,8 +62,8 @@ var packageShards = []suite{
 	},
 	{
 		name: "iceberg-catalogs", subject: "Iceberg on Hive and Glue, with more readers, and a short soak",
-		targets:   []string{"test-iceberg-all", "soak-iceberg MINUTES=2"},
-		inTargets: selection{"connectors/iceberg/soak": all},
+		targets: []string{"test-iceberg-all", "soak-iceberg MINUTES=2"},
+		byMake:  selection{"connectors/iceberg/soak": all},
 	},
 	{
 		name: "mongodb", subject: "MongoDB as a source and as a target",
@@ -120,9 +120,12 @@ var connectorShards = []suite{
 	{
 		name: "scale", subject: "many connectors, large tables, and loads that several workers share",
 		env: []string{"SYSTEST_ROWS=200000", "SCALE_CONNECTORS=200"},
-		tests: selection{systest: `
-			TestScale TestThousandConnectors TestExactlyOnceThroughKills TestSnapshotKilled TestSharedFirstLoad
-			TestWorkersShareTheSink`},
+		tests: selection{
+			systest: `
+				TestScale TestThousandConnectors TestExactlyOnceThroughKills TestExactlyOnceThroughKillsOnKafka
+				TestSnapshotKilled TestSharedFirstLoad TestWorkersShareTheSink`,
+			"deploy/operator/control": "TestMany",
+		},
 	},
 	{
 		name: "security", subject: "logins, roles, TLS, secrets and tunnels",
@@ -326,8 +329,8 @@ var pipelineShards = []suite{
 var releaseShards = []suite{
 	{
 		name: "upgrade-pipelines", subject: "stored data of all releases, and running pipelines of the last one",
-		targets:   []string{"test-upgrade"},
-		inTargets: selection{pipelinetest: "TestUpgrade TestUpgradeOfControl TestUpgradeOfOrders"},
+		targets: []string{"test-upgrade"},
+		byMake:  selection{pipelinetest: "TestUpgrade TestUpgradeOfControl TestUpgradeOfOrders"},
 		tests: selection{
 			systest: "TestStoredByVersion1 TestStoredByVersion2 TestIcebergOfVersion2",
 			pipelinetest: `TestStoredByVersion3 TestStoredByVersion4 TestControlStoredByVersion4
@@ -344,7 +347,10 @@ var releaseShards = []suite{
 		targets: []string{"test-system"},
 		tests:   selection{pipelinetest: "TestInstallFromURL"},
 	},
-	{name: "soak", subject: "random faults on real processes; needs root", targets: []string{"soak MINUTES=3 SOAK=-seed=1"}},
+	{
+		name: "soak", subject: "random faults on real processes; needs root",
+		targets: []string{"require-root", "soak MINUTES=3 SOAK=-seed=1"},
+	},
 	{name: "linux-arm64", subject: "the programs compile", targets: []string{"release-program-linux-arm64"}},
 	{name: "macos-amd64", subject: "the programs compile", targets: []string{"release-program-darwin-amd64"}},
 	{
@@ -353,13 +359,13 @@ var releaseShards = []suite{
 	},
 	{
 		name: "packages", subject: "the deb and the rpm in clean systems, and the chart; needs root",
-		targets:   []string{"host-release", "test-packages", "test-chart"},
-		inTargets: selection{"internal/dev/tools/release": all},
+		targets: []string{"host-release", "test-packages", "test-chart"},
+		byMake:  selection{"internal/dev/tools/release": all},
 	},
 	{
 		name: "images", subject: "Docker Compose, and the upgrade of a fleet of containers; needs root",
-		targets:   []string{"test-compose", "host-release", "test-fleet"},
-		inTargets: selection{systest: "TestCompose"},
+		targets: []string{"test-compose", "host-release", "test-fleet"},
+		byMake:  selection{systest: "TestCompose"},
 	},
 	{
 		name: "reproducible", subject: "a second clone builds a release with the same bytes",

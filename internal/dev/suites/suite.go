@@ -19,9 +19,9 @@ type suite struct {
 	tests, raced selection
 	// targets are the arguments of make, one call for each element. They run before the tests.
 	targets []string
-	// inTargets lists the Go tests that the targets run.
-	inTargets selection
-	// env has more variables for the tests, as NAME=value.
+	// byMake lists the Go tests that a make target runs instead of the suite.
+	byMake selection
+	// env has more variables for the targets and tests, as NAME=value.
 	env []string
 	// inputs are the files and folders that decide the result. The form deps:FOLDER stands for the Go
 	// packages below that folder and all that they import. Without inputs, each file counts.
@@ -65,9 +65,9 @@ func matchesFolder(key, folder string) bool {
 	return folder == top || below && strings.HasPrefix(folder, top+"/")
 }
 
-// claims returns the names that the suite has for a package, including those that its targets run.
+// claims returns the names that the suite has for a package, including those that make runs.
 func (s suite) claims(folder string) []testName {
-	return slices.Concat(s.tests.namesIn(folder), s.raced.namesIn(folder), s.inTargets.namesIn(folder))
+	return slices.Concat(s.tests.namesIn(folder), s.raced.namesIn(folder), s.byMake.namesIn(folder))
 }
 
 // filter selects the tests of one package.
@@ -110,7 +110,8 @@ func (n testName) matches(test string) bool {
 // goPattern returns the argument of -test.run or -test.skip for some names. It is empty for a whole
 // package.
 func goPattern(names []testName) string {
-	// Go uses the first alternative that fits. A longer name in front would keep a test from being skipped.
+	// Go stops at the first alternative that matches, even if only its beginning does. -test.skip then
+	// ignores the partial match, so shorter names must come first.
 	names = slices.SortedFunc(slices.Values(names), func(a, b testName) int {
 		return cmp.Or(cmp.Compare(len(a), len(b)), slices.Compare(a, b))
 	})

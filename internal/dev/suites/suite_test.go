@@ -19,8 +19,8 @@ func TestSample(t *testing.T) {
 	}
 }
 
-// Go itself decides which tests the patterns select. Each subtest must run in one suite. Only a
-// wildcard also selects the subtests that end at its level.
+// Go itself decides which tests the patterns select. Each subtest must run at least once. For
+// */crash, Go also runs a.b and axb, because it cannot know that they have no subtests.
 func TestSuitesShareSubtests(t *testing.T) {
 	suites := []suite{
 		{name: "rest", tests: selection{"p": "TestSample"}},
@@ -53,7 +53,7 @@ func TestSuitesShareSubtests(t *testing.T) {
 func TestPackageLeavesOutNamedTests(t *testing.T) {
 	files := tree{files: []string{"a/a_test.go", "a/b/b_test.go", "ab/c_test.go", "a/m/go.mod", "a/m/n/n_test.go"}}
 	whole := suite{raced: selection{"a/...": all}}
-	runs := planRuns(files, whole, []suite{whole, {inTargets: selection{"a/b": "TestX TestY/z"}}})
+	runs := planRuns(files, whole, []suite{whole, {byMake: selection{"a/b": "TestX TestY/z"}}})
 	if len(runs) != 2 || runs[1].module != "a/m" || !slices.Equal(runs[0].raced, []string{"a", "a/b"}) {
 		t.Fatalf("the runs are %+v", runs)
 	}

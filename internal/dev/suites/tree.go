@@ -82,6 +82,11 @@ func (t tree) hash(ctx context.Context, inputs []string) (string, error) {
 		return "", err
 	}
 	sum := sha256.New()
+	if len(inputs) == 0 {
+		// The shards that install or pack the project read the last commit instead of the files.
+		commit, _ := output(ctx, t.root, "git", "rev-parse", "--quiet", "--verify", "HEAD^{tree}")
+		fmt.Fprintln(sum, commit)
+	}
 	for _, file := range files {
 		content, err := os.ReadFile(t.path(file))
 		if err != nil {
