@@ -20,8 +20,9 @@ const repositoryRoot = "../../.."
 type moduleFile struct{ folder, name string }
 
 func (f moduleFile) Path() string                 { return f.name }
-func (f moduleFile) Lstat() (os.FileInfo, error)  { return os.Lstat(filepath.Join(f.folder, f.name)) }
-func (f moduleFile) Open() (io.ReadCloser, error) { return os.Open(filepath.Join(f.folder, f.name)) }
+func (f moduleFile) Lstat() (os.FileInfo, error)  { return os.Lstat(f.location()) }
+func (f moduleFile) Open() (io.ReadCloser, error) { return os.Open(f.location()) }
+func (f moduleFile) location() string             { return filepath.Join(f.folder, f.name) }
 
 // outputLines runs a command in a folder, and returns the lines that it prints.
 func outputLines(t *testing.T, folder string, command ...string) []string {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -94,7 +95,7 @@ func (t tree) hash(ctx context.Context, inputs []string) (string, error) {
 		}
 		fmt.Fprintf(sum, "%q %x\n", file, sha256.Sum256(content))
 	}
-	return fmt.Sprintf("%x", sum.Sum(nil)), nil
+	return hex.EncodeToString(sum.Sum(nil)), nil
 }
 
 func (t tree) inputFiles(ctx context.Context, inputs []string) ([]string, error) {
