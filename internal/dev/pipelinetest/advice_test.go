@@ -280,7 +280,8 @@ func (r adviceRun) applyForTarget(params string) {
 
 var (
 	advisedStatement = regexp.MustCompile(
-		`(?m)\b(ALTER PUBLICATION .*\)|(?:(?:ALTER|GRANT) [A-Z]+ [^O ]|GRANT SELECT ON "|SELECT pg_).*?)(?:[,;]| \(|$)`)
+		`(?m)\b(ALTER PUBLICATION \S+ SET \(.*\)|` +
+			`(?:(?:ALTER|GRANT) [A-Z]+ [^O ]|GRANT SELECT ON "|SELECT pg_).*?)(?:[,;]| \(|$)`)
 	advisedCommand = regexp.MustCompile(`millrace pipeline ((?:resume|reload) copy|table reload copy [\w.]+)`)
 )
 
