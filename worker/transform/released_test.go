@@ -71,7 +71,11 @@ func TestReleasedSDKs(t *testing.T) {
 				o.Command, o.Dir, o.Env["PYTHONPATH"], o.Usage = command, dir, "sdk/python/src", &runner.Usage{}
 				f := opened(t, opener(o))
 				got := results(t, f, in...)
-				if p, calls := pipe.ProfileOf(f), o.Usage.Message().Invocations; p != (pipe.Profile{}) || calls != 1 {
+				p, want := pipe.ProfileOf(f), pipe.Profile{}
+				if release == "c68b41e1" { // Its SDKs are the first that report a profile.
+					want = pipe.Profile{Concurrency: 1, ChangeTime: p.ChangeTime}
+				}
+				if calls := o.Usage.Message().Invocations; p != want || calls != 1 {
 					t.Errorf("the profile is %+v, after %d calls", p, calls)
 				}
 				return got
