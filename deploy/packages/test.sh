@@ -39,6 +39,10 @@ fi
 mkdir "$root" && tar -C "$root" -xf "$clean"
 mkdir -p "$root/packages" && cp dist/*.deb "$root/packages/"
 
+# The system has no network. It gets the modules of the tutorial's function from this machine's cache.
+program=$PWD/bin/release/linux-$(go env GOHOSTARCH)/millrace
+(cd "$work" && "$program" function new --lang go function >/dev/null && cd function && go mod tidy)
+
 # A network of its own: the node takes its default ports.
 say "starting it"
 systemd-nspawn --quiet --register=no --keep-unit --private-network --console=pipe --boot -D "$root" \
