@@ -26,7 +26,9 @@ func (p *pgDatabase) Columns(ctx context.Context, table string) ([]sqldb.Column,
 		(SELECT CASE WHEN y.typtype = 'd' OR (SELECT typtype FROM pg_type WHERE oid = y.typelem) = 'd' THEN ''
 			ELSE format_type(y.oid, -1) END FROM pg_type y WHERE y.oid = a.atttypid),
 		(SELECT count(*) > 1 FROM pg_index WHERE indrelid = to_regclass($1) AND (indisunique OR indisexclusion)),
-		a.attnotnull AND NOT a.atthasdef AND a.attidentity = ''
+		a.attnotnull AND NOT a.atthasdef AND a.attidentity = '',
+		EXISTS (SELECT FROM pg_type y JOIN pg_type u ON u.oid IN (y.oid, y.typelem)
+			WHERE y.oid = a.atttypid AND u.typtype <> 'b' AND u.typnamespace <> 'pg_catalog'::regnamespace)
 		FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid
 		LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
 		WHERE a.attrelid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, dialect{}.Quote(table))
@@ -35,7 +37,7 @@ func (p *pgDatabase) Columns(ctx context.Context, table string) ([]sqldb.Column,
 	}
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (c sqldb.Column, err error) {
 		err = row.Scan(&c.Name, &c.Text, &c.Key, &c.Loose, &c.Generated, &c.Always, &c.Staged,
-			&c.Attributes, &c.Cast, &c.Astray, &c.Required)
+			&c.Attributes, &c.Cast, &c.Astray, &c.Required, &c.UserType)
 		return c, err
 	})
 }

@@ -50,12 +50,14 @@ func fitsPipeline(tgt *sqldb.Table, list []sqldb.Change) bool {
 	return size < pipelineBytes && !slices.ContainsFunc(tgt.Columns, special)
 }
 
-// upsertFew writes whole rows with a prepared statement if the connection serves many tables. It reports whether it
+// upsertFew writes whole rows with a prepared statement if a temporary table would cost more. It reports whether it
 // has written them. Otherwise the transaction is as before, and the general way finds the cause.
 func (t *pgTransaction) upsertFew(ctx context.Context, tgt *sqldb.Table, list []sqldb.Change) (bool, error) {
 	stages := StagesCheap
 	if len(list) >= BinaryLeast { // so many rows repay a temporary table, unless it replaces another one
 		stages = stagesMax
+	} else if slices.ContainsFunc(tgt.Columns, func(c sqldb.Column) bool { return c.UserType }) {
+		stages = 0 // Each transaction would have to create its own temporary table.
 	}
 	if len(t.p.stages) < stages || !fitsPipeline(tgt, list) {
 		return false, nil

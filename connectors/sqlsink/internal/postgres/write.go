@@ -22,6 +22,8 @@ type pgTransaction struct {
 	// fresh are stages made in this transaction, which are gone if it is rolled back; full those that hold rows.
 	fresh []string
 	full  map[string]bool
+	// brief are the stages that the commit drops.
+	brief []string
 	buf   []byte
 	done  bool
 }
@@ -30,6 +32,9 @@ func (t *pgTransaction) Commit(ctx context.Context) error {
 	err := t.tx.Commit(ctx)
 	t.done, t.p.open = err == nil, false
 	if err == nil {
+		for _, id := range t.brief {
+			t.p.forget(id)
+		}
 		t.p.altered = false
 		t.p.rest()
 		return nil
@@ -209,7 +214,13 @@ func (t *pgTransaction) stage(ctx context.Context, tgt *sqldb.Table, s *sqldb.Sh
 	t.p.made++
 	name := "pg_temp.millrace_stage_" + strconv.Itoa(t.p.made)
 	like := "SELECT " + columns + " FROM " + dialect{}.Quote(tgt.Name) + " WITH NO DATA"
-	create := "CREATE TEMPORARY TABLE " + strings.TrimPrefix(name, "pg_temp.") + " ON COMMIT DELETE ROWS AS " + like
+	onCommit := "DELETE ROWS"
+	// A lasting stage would keep migrations and cut-overs from dropping its columns' types.
+	if slices.ContainsFunc(s.Fields, func(f sqldb.Field) bool { return f.To.UserType }) {
+		onCommit = "DROP"
+		t.brief = append(t.brief, id)
+	}
+	create := "CREATE TEMPORARY TABLE " + strings.TrimPrefix(name, "pg_temp.") + " ON COMMIT " + onCommit + " AS " + like
 	if _, err := t.tx.Exec(ctx, create); err != nil {
 		return "", err
 	}

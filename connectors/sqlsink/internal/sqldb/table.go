@@ -43,6 +43,8 @@ type Column struct {
 	ExactKey bool
 	// Staged is true if PostgreSQL refuses to COPY into the table: a view, or one with row-level security.
 	Staged bool
+	// UserType is true for PostgreSQL's enums, domains, composite types and own ranges, and their arrays.
+	UserType bool
 	// Stays is true if the sink could not widen the column, and checks each value instead.
 	Stays bool
 	// Rounds is true if the status says that the column rounds values.
@@ -56,6 +58,7 @@ func (c Column) Same(o Column) bool {
 		c.Always == o.Always &&
 		c.Astray == o.Astray &&
 		c.Staged == o.Staged &&
+		c.UserType == o.UserType &&
 		c.Attributes == o.Attributes
 }
 
