@@ -2,6 +2,7 @@
 # Installs the deb and the rpm of dist/ in clean Debian systems, under a systemd of their own, and does what the
 # tutorial says. Needs root.
 set -euo pipefail
+shopt -s extglob
 cd "$(dirname "$0")/../.."
 say() { printf '\033[1m%s\033[0m\n' "== $*"; }
 cannot_run() { printf 'cannot run this test: %s\n' "$*" >&2; exit 1; }
@@ -142,7 +143,7 @@ rpm --root "$root" --dbpath /var/lib/rpm -e millrace
 [ ! -e "$root/usr/lib/millrace/millrace" ] && [ -e "$root/var/lib/millrace/data" ]
 
 say "the archives have the licence texts of their three programs"
-for archive in dist/millrace_*_{linux,darwin}_*.tar.gz; do
+for archive in dist/millrace_*_@(linux|darwin)_*.tar.gz; do
   [ "$(tar -tzf "$archive" | grep -c '/licenses/.*\.txt$')" = 3 ]
 done
 say "packages: good"
