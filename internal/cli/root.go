@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"regexp"
 	"runtime/debug"
 	"strings"
 	"text/tabwriter"
@@ -54,8 +55,14 @@ func installed(info *debug.BuildInfo, version, commit string) (string, string) {
 			commit = s.Value
 		}
 	}
+	if match := pseudoVersion.FindStringSubmatch(in); match != nil && commit == uncommitted {
+		commit = match[1]
+	}
 	return version, commit
 }
+
+// pseudoVersion matches the version that Go gives to a commit without a tag, and captures the commit.
+var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{12})$`)
 
 // Main runs the command line and returns the exit code.
 func Main(args []string, in io.Reader, out, errOut io.Writer) int {

@@ -49,6 +49,10 @@ func TestInstalledVersion(t *testing.T) {
 	if v, _ := installed(&debug.BuildInfo{Main: debug.Module{Version: "(devel)"}}, unbuilt, uncommitted); v != unbuilt {
 		t.Errorf("a build of a working copy: %s", v)
 	}
+	untagged := &debug.BuildInfo{Main: debug.Module{Version: "v0.0.0-20270103160553-654d71e4ce02"}}
+	if _, c := installed(untagged, unbuilt, uncommitted); c != "654d71e4ce02" {
+		t.Errorf("the commit of an installation from a branch is %s", c)
+	}
 	other := &debug.BuildInfo{
 		Main: debug.Module{Path: "example.com/lines", Version: "v9.0.0"},
 		Deps: []*debug.Module{{Path: module, Version: "v1.2.3"}},
