@@ -89,13 +89,13 @@ install-test-tools: ## installs the programs for lint and test-integration, as r
 SUITES := go run ./internal/dev/suites
 
 .PHONY: test-integration slow-shards slow test-all
-test-integration: build prepare ## the gate: the guarantees on real servers, the race detector, the SDKs and the other modules
+test-integration: ## the gate: the guarantees on real servers, the race detector, the SDKs and the other modules
 	@$(SUITES) gate
 slow-shards: ## lists the shards, which have all other tests
 	@$(SUITES) list
-slow: $(if $(SHARD),build prepare) ## runs one shard: make slow SHARD=cutover
+slow: ## runs one shard: make slow SHARD=cutover
 	@$(SUITES) run '$(SHARD)'
-test-all: test lint build prepare ## runs the gate and the shards that have not yet passed on this working tree
+test-all: test lint ## runs the gate and the shards that have not yet passed on this working tree
 	@$(SUITES) all
 
 # Fewer garbage collections save a sixth of the compiler's processor time, and a third of golangci-lint's.

@@ -13,6 +13,10 @@ import (
 	"strings"
 )
 
+func build(ctx context.Context, t tree) error {
+	return execute(ctx, t, suite{targets: []string{"build prepare"}})
+}
+
 // execute runs the make targets of a suite, and then its tests.
 func execute(ctx context.Context, t tree, s suite) error {
 	for _, arguments := range s.targets {

@@ -15,22 +15,27 @@ const shardTimeMax = 20 * time.Minute
 
 // runner runs suites one after the other, and records those that pass.
 type runner struct {
-	root    string
-	passes  passes
-	out     io.Writer
+	root   string
+	passes passes
+	out    io.Writer
+	// build makes the programs and downloads that all suites share.
+	build   func(context.Context, tree) error
 	execute func(context.Context, tree, suite) error
 }
 
 func newRunner(ctx context.Context, root string) (runner, error) {
 	p, err := openPasses(ctx)
-	return runner{root: root, passes: p, out: os.Stdout, execute: execute}, err
+	return runner{root: root, passes: p, out: os.Stdout, build: build, execute: execute}, err
 }
 
 // runAll runs all suites even if some fail, and prints a table of the results. It skips a suite that
 // has passed with the same inputs, if maySkip allows that.
 func (r runner) runAll(ctx context.Context, suites []suite, maySkip func(suite) bool) error {
-	_, built, err := r.hashInputs(ctx, nil)
+	t, built, err := r.hashInputs(ctx, nil)
 	if err != nil {
+		return err
+	}
+	if err := r.build(ctx, t); err != nil {
 		return err
 	}
 	var summary strings.Builder
