@@ -75,7 +75,8 @@ impl Transform for BigRecords {
                     apply_response::Kind::Configured(Configured { error })
                 }
                 apply_request::Kind::Batch(b) => {
-                    apply_response::Kind::Result(BatchResult { id: b.id, results: b.records.into_iter().map(|r| settings.apply(r)).collect() })
+                    let results = b.records.into_iter().map(|r| settings.apply(r)).collect();
+                    apply_response::Kind::Result(BatchResult { id: b.id, results, ..Default::default() })
                 }
                 _ => return None, // the worker sends other kinds only to functions that ask for them
             };
