@@ -99,15 +99,19 @@ func (t *task) queryOfKeys(keys contract.Keys) (object, error) {
 	if len(keys.Columns) > columnsMax {
 		return nil, contract.NoLookupError("the key has too many columns for a lookup")
 	}
-	table, row := &record.Table{Columns: keys.Columns}, make(record.Row, len(keys.Columns))
+	shape := t.follower.Shape
+	table, row := shape.Table(&record.Table{Columns: keys.Columns}), make(record.Row, len(keys.Columns))
 	// The order of an id's parts depends on the source and the steps, so the query has all orders.
 	ids, orders := []string{}, permutations(len(keys.Columns))
 	for _, key := range keys.Values {
 		for i, text := range key {
 			row[i] = keyDatum(&keys.Columns[i], text)
 		}
+		current := shape.Row(row, 0)
 		for _, order := range orders {
-			if id, err := idOf(table, order, row); err == nil { // otherwise no document can have the key
+			// table.Key has only the shape's columns, which end the id of a current row.
+			id, err := idOf(table, slices.Concat(order, table.Key), current)
+			if err == nil { // otherwise no document can have the key
 				ids = append(ids, id)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 func TestTableCases(t *testing.T) {
@@ -81,6 +82,30 @@ func TestSweepAndPlan(t *testing.T) {
 	})
 	if err != nil || !plans[0].Foreign || plans[0].Columns[0].TargetType != "long" || len(plans[1].Findings) != 1 {
 		t.Errorf("plans: %v, %v", plans, err)
+	}
+}
+
+// The check of recent changes looks rows up by the source's key, which is only a part of a history's ids.
+func TestLookupInEachShape(t *testing.T) {
+	s := testkit.Search(t, "opensearch")
+	tab := table("x", "id int", "n int")
+	for _, shape := range []string{"mirror", "soft-delete", "history"} {
+		prefix := s.Prefix(t)
+		k := open(t, s, prefix, "table.shape", shape, "schema.evolution", "evolve")
+		e := connectors.TableEvent{Kind: connectors.TableDescribed, Name: "shop.x", Partitions: 1}
+		if _, err := k.FollowTable(t.Context(), e, new(at(0, record.OpCreate, tab, record.Int(0), record.Int(0)))); err != nil {
+			t.Fatal(err)
+		}
+		for id := int64(1); id <= 2; id++ {
+			mustPut(t, k, at(id, record.OpCreate, tab, record.Int(id), record.Int(id)))
+		}
+		found := 0
+		keys := contract.Keys{Columns: tab.Columns[:1], Values: [][]string{{"2"}, {"3"}}}
+		err := k.ScanKeys(t.Context(), k.tc.Config, prefix+"x", keys,
+			func([]connectors.ScannedColumn) error { return nil }, func([][]byte) error { found++; return nil })
+		if err != nil || found != 1 {
+			t.Errorf("%s: the lookup has found %d documents, want 1: %v", shape, found, err)
+		}
 	}
 }
 
