@@ -89,7 +89,7 @@ func within[T any](ctx context.Context, a *Admin, call func() (T, error)) (T, er
 // metadata names as leader may not know it for some 100 ms, and an election takes seconds. What lasts longer is the caller's to see.
 const settling = 10 * time.Second
 
-// settled repeats a call that only reads for as long as it fails for a passing reason. That the Admin was closed does not pass.
+// settled repeats an idempotent call while Kafka is not available, unless the Admin is closed.
 func settled[T any](ctx context.Context, a *Admin, call func() (T, error)) (T, error) {
 	deadline := time.Now().Add(settling)
 	for attempt := 0; ; attempt++ {

@@ -153,21 +153,35 @@ func (a *Admin) CommitGroup(ctx context.Context, group string, list map[TopicPar
 			Offset: c.Offset, Metadata: markNote(mark, c.Note), LeaderEpoch: -1,
 		}
 	}
-	resp, err := within(ctx, a, func() (*sarama.OffsetCommitResponse, error) {
-		return a.admin.AlterConsumerGroupOffsets(group, byTopic, nil)
-	})
+	// A coordinator that has just started or moved rejects commits for a moment.
+	rejected, err := settled(ctx, a, func() (*TopicPartition, error) { return a.commitOnce(group, byTopic) })
+	if rejected != nil {
+		return fmt.Errorf("cannot commit offset of %s-%d in group %s: %w", rejected.Topic, rejected.Partition, group,
+			onGroup.needs("Read", group, onTopic.needs("Read", rejected.Topic, err)))
+	}
 	if err != nil {
 		return fmt.Errorf("cannot commit offsets of group %s: %w", group, onGroup.needs("Read", group, err))
+	}
+	return nil
+}
+
+// commitOnce sends one commit. If the error concerns a partition, it also returns that partition.
+func (a *Admin) commitOnce(
+	group string, byTopic map[string]map[int32]sarama.OffsetAndMetadata,
+) (*TopicPartition, error) {
+	resp, err := a.admin.AlterConsumerGroupOffsets(group, byTopic, nil)
+	if err != nil {
+		return nil, err
 	}
 	for topic, parts := range resp.Errors {
 		for n, code := range parts {
 			if code != sarama.ErrNoError {
-				return fmt.Errorf("cannot commit offset of %s-%d in group %s: %w", topic, n, group,
-					onGroup.needs("Read", group, onTopic.needs("Read", topic, kerror(code))))
+				_ = a.client.RefreshCoordinator(group) // if this fails, so does the next attempt
+				return &TopicPartition{topic, n}, code
 			}
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // DeleteGroupOffset forgets a group's offset of one partition; one that is not there is no error.
