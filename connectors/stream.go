@@ -77,6 +77,9 @@ type ReloadRequest struct {
 	Removal Removal `json:"removal,omitempty"`
 	// LostLog means that the reload replaces changes which the source has missed.
 	LostLog bool `json:"lost_log,omitempty"`
+	// Planned means that the plan of an edit has shown a user how the reload changes the rows. The sinks
+	// then do not save the former ones.
+	Planned bool `json:"planned,omitempty"`
 }
 
 // Removal says what a sink does with the rows of a copy that a reload has not found.
@@ -113,6 +116,8 @@ type RepairRequest struct {
 	Deletes int `json:"deletes,omitempty"`
 	// For is as in TableEvent. The records have it in the header ForHeader.
 	For string `json:"for,omitempty"`
+	// Mark tells the sinks who has ordered the repair. The records have it in the header millrace.order.
+	Mark string `json:"mark,omitempty"`
 }
 
 // ForHeader lists, separated by commas, the only sinks that need a record. Others may skip it.

@@ -30,6 +30,9 @@ const (
 	// StreamSynced answers a SyncSignal. It follows all changes that the source had committed before the signal,
 	// and the reloads that they need. It has no table, and only the workers read it.
 	StreamSynced TableEventKind = "synced"
+	// SavedRowsRequest is in no topic. It passes a Request to a pipeline's sink that saves rows. Its sample has
+	// only the topic, the partition and the offset of the next record, which must not count as applied.
+	SavedRowsRequest TableEventKind = "saved-rows"
 )
 
 // TableEvent is a step in the life of a source's table. A source returns a *TableEvent as the Value of a record with
@@ -54,6 +57,10 @@ type TableEvent struct {
 	Confirmed string `json:"confirmed,omitempty"`
 	// Exempt lists the sinks to which Limited does not apply.
 	Exempt string `json:"exempt,omitempty"`
+	// Automatic means that neither the source's log nor the plan of an edit has ordered the event.
+	Automatic bool `json:"automatic,omitempty"`
+	// Doubted means that the source may have missed changes of the table, until its next reload has ended.
+	Doubted bool `json:"doubted,omitempty"`
 	// Shortfall, of a TableDescribed, announces the deletes up to the table's next event. It is nil
 	// unless a complete delivery lacks rows.
 	Shortfall *Shortfall `json:"shortfall,omitempty"`
@@ -66,7 +73,7 @@ type TableEvent struct {
 	Token int64 `json:"token,omitempty"`
 	// Order, of a StreamSynced, is the highest ID of the leader's orders whose reloads have ended.
 	Order uint64 `json:"order,omitempty"`
-	// Gap, of a StreamSynced, is the ID of the source's open gap.
+	// Gap is the ID of the source's open gap. A table's event has it only if the gap has broken the log.
 	Gap string `json:"gap,omitempty"`
 	// Transaction and Context are as in record.Source. Only the TableReloadBegun of a truncation has
 	// them.
@@ -88,6 +95,11 @@ type TableEvent struct {
 	// Approximate is set if a function has not returned the sample row. The sample then lacks the effect
 	// of that step, so it is no reason to change the type of a column, or to drop one.
 	Approximate bool `json:"approximate,omitempty"`
+	// Ordered is set unless the event is Automatic or limited, or has a Gap. Without it, a pipeline's sink saves
+	// the rows that the event replaces.
+	Ordered bool `json:"ordered,omitempty"`
+	// Request, of a SavedRowsRequest, is JSON that only Millrace's own sinks read.
+	Request string `json:"request,omitempty"`
 	// Stream is set if the event comes from a stream topic. There is then only one copy of it.
 	Stream bool `json:"-"`
 	// Within is set if a Stager has staged records. It applies the event in that transaction, which Flush commits.
@@ -99,6 +111,8 @@ type TableEvent struct {
 type Shortfall struct {
 	// RowsMax has, by the sink's name, the most rows that the deletes can remove from its copy.
 	RowsMax map[string]int64 `json:"rows_max"`
+	// Of is the number of rows that the source had before the deletes, or 0 if that is unknown.
+	Of int64 `json:"of,omitempty"`
 }
 
 // RemovalFor returns how a sink must end the event's reload, and whether a user has asked for that.

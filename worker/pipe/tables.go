@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/worker/deadletter"
 )
 
@@ -117,7 +118,7 @@ func eventOutcome(m *kafka.Fetched, e *tableevent.Event, sample *Outcome) (Outco
 // remove them.
 var originHeaders = []string{
 	tableevent.SnapshotHeader, tableevent.ReloadHeader, tableevent.OriginHeader, tableevent.TransactionHeader,
-	tableevent.ContextHeader, connectors.ForHeader, deadletter.ReplayedHeader,
+	tableevent.ContextHeader, connectors.ForHeader, deadletter.ReplayedHeader, guard.MarkHeader,
 }
 
 // relabel puts the messages that a function has made of a stream's message back into the stream. A topic that the

@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 // origin has the facts about a change that its headers in a stream topic tell. Consecutive changes
@@ -59,8 +60,8 @@ func changedColumns(c *record.ChangeEvent) *[]byte {
 	return changed
 }
 
-// headers returns the origin's headers, followed by the label.
-func (o *origin) headers(label tableevent.Label) []kafka.Header {
+// headers returns the origin's headers, followed by the mark unless it is empty, and by the label.
+func (o *origin) headers(label tableevent.Label, mark string) []kafka.Header {
 	out := make([]kafka.Header, 0, 3)
 	add := func(key string, value []byte) { out = append(out, kafka.Header{Key: key, Value: value}) }
 	if o.snapshot {
@@ -79,6 +80,9 @@ func (o *origin) headers(label tableevent.Label) []kafka.Header {
 	}
 	if o.changed != nil {
 		add(tableevent.ChangedHeader, *o.changed)
+	}
+	if mark != "" {
+		add(guard.MarkHeader, []byte(mark))
 	}
 	out = append(out, label.Header())
 	return slices.Clip(out) // the messages share it

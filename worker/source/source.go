@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/kafka/ledger"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/telemetry/delay"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
@@ -107,7 +108,12 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 	defer d.Live.Close(task)
 	d.Progress.NoteSource("", d.Connector)
 	var lost *lostLog
+	var marks *marker
 	if err := d.Open(func(tc connectors.TaskContext) error {
+		if tc.Gaps != nil {
+			marks = &marker{reloads: map[string]guard.Mark{}}
+			tc.Gaps = marks.watch(tc.Gaps)
+		}
 		if d.Settings.WholeTables != nil && tc.Gaps != nil && d.Task == 0 {
 			lost = &lostLog{}
 			tc.Gaps = lost.watch(tc.Gaps)
@@ -129,6 +135,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 		task:     task,
 		function: inline,
 		lostLog:  lost,
+		marker:   marks,
 		parking:  parking,
 		enc:      enc,
 		group:    grouper(enc),
@@ -227,6 +234,8 @@ type loop struct {
 
 	// lostLog is nil unless a target takes whole transactions.
 	lostLog *lostLog
+	// marker is nil outside a pipeline.
+	marker *marker
 	// oversized has the tables with a row that was left out; owned by poll.
 	oversized map[string]oversized
 

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
@@ -117,12 +118,16 @@ func (l *loop) route(ctx context.Context, m *kafka.Message) error {
 		return l.topics.Ensure(ctx, m.Topic)
 	}
 	if s.headers == nil || s.labelled != m.Topic {
-		s.labelled, s.headers = m.Topic, s.origin.headers(tableevent.Label{Topic: m.Topic, Table: s.table})
+		label := tableevent.Label{Topic: m.Topic, Table: s.table}
+		s.labelled, s.headers = m.Topic, s.origin.headers(label, l.marker.headerOf(s.table, &s.origin))
 	}
 	own := tableevent.Without(m.Headers, SnapshotHeader)
 	m.Topic, m.Partition, m.Headers = s.topic, 0, s.headers
+	if tableevent.Has(own, guard.MarkHeader) { // only the source knows its repairs
+		m.Headers = tableevent.Without(m.Headers, guard.MarkHeader)
+	}
 	if len(own) > 0 {
-		m.Headers = slices.Concat(own, s.headers)
+		m.Headers = slices.Concat(own, m.Headers)
 	}
 	s.open = s.open || !s.origin.snapshot
 	return nil

@@ -24,6 +24,7 @@ func (l *loop) addTableEvent(ctx context.Context, b *bundle, r *record.Record, f
 		return l.stream.addEvent(b, "", &e)
 	}
 	e.Name, e.Origin = nameOf(from.Table), r.Topic
+	l.marker.markEvent(&e.TableEvent)
 	var err error
 	if e.Rename, err = l.renameOf(r, from.Table); err != nil {
 		return err

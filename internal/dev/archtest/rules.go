@@ -113,7 +113,8 @@ var rules = []rule{
 	{
 		from: []string{"internal/pipeline/control", "internal/pipeline/guard"},
 		allow: []string{
-			"std:cmp", "std:crypto/sha256", "std:fmt", "std:maps", "std:slices", "std:strings", "std:time", "connectors",
+			"std:bytes", "std:cmp", "std:crypto/sha256", "std:encoding/json", "std:fmt", "std:maps", "std:slices",
+			"std:strings", "std:time", "connectors",
 			"internal/pipeline/guard",
 		},
 		why: "I10: the decisions about copies are pure functions, which the simulation runs without servers",

@@ -1,9 +1,13 @@
 package tableevent
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 const (
@@ -48,4 +52,23 @@ func Value(headers []kafka.Header, key string) ([]byte, bool) {
 		}
 	}
 	return nil, false
+}
+
+// MarkOf returns who has ordered the change in a message with these headers.
+func MarkOf(headers []kafka.Header) guard.Mark {
+	if value, isMarked := Value(headers, guard.MarkHeader); isMarked {
+		return guard.ParseMark(string(value))
+	}
+	if Has(headers, TransactionHeader) && OriginOf(headers) == OriginLog {
+		return guard.Mark{By: guard.ByLog}
+	}
+	return guard.Mark{}
+}
+
+// MarkOfReload returns the mark for the rows of an event's reload.
+func MarkOfReload(e *connectors.TableEvent) guard.Mark {
+	if e.Ordered {
+		return guard.Mark{By: guard.ByOrderedReload}
+	}
+	return guard.Mark{Incident: cmp.Or(e.Gap, strings.ReplaceAll(e.Reload, " ", "_"))}
 }

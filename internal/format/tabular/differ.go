@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/format/versioned"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 // delivered is the stored summary of the last delivery.
@@ -295,10 +296,7 @@ func (d *differ) stepSweep(ctx context.Context, b *connectors.Batch) error {
 	deletes, done := s.step()
 	for _, row := range deletes {
 		t.addEvent(b, table, &record.ChangeEvent{Table: table.shape, Op: record.OpDelete, Before: row})
-		if s.removal == deleteElsewhere {
-			except := record.TextHeader(connectors.ForHeader, tableevent.ExceptPrefix+t.state.Delivered.Excepted)
-			b.Records[len(b.Records)-1].Headers = []record.Header{except}
-		}
+		b.Records[len(b.Records)-1].Headers = d.headersOfDelete()
 	}
 	if len(deletes) > 0 {
 		b.Notes = append(b.Notes, note(numberNote, t.number))
@@ -334,6 +332,20 @@ func (d *differ) stepSweep(ctx context.Context, b *connectors.Batch) error {
 		d.announceShortfall(b, table)
 	}
 	return nil
+}
+
+// headersOfDelete marks a delete as automatic, because no log has it. The deletes of one day share
+// their table of saved rows.
+func (d *differ) headersOfDelete() (headers []record.Header) {
+	if d.t.tc.Gaps != nil { // only in a pipeline
+		mark := guard.Mark{Incident: "deliveries-" + d.began.UTC().Format(time.DateOnly)}
+		headers = append(headers, record.TextHeader(guard.MarkHeader, mark.String()))
+	}
+	if d.sweep.removal == deleteElsewhere {
+		except := tableevent.ExceptPrefix + d.t.state.Delivered.Excepted
+		headers = append(headers, record.TextHeader(connectors.ForHeader, except))
+	}
+	return headers
 }
 
 // announceShortfall tells the sinks behind functions how many deletes follow.

@@ -138,7 +138,7 @@ func (s subsets) shortfall(c census, version uint32, excepted string) *connector
 	if len(rows) == 0 {
 		return nil
 	}
-	return &connectors.Shortfall{RowsMax: rows}
+	return &connectors.Shortfall{RowsMax: rows, Of: c.missing + c.present}
 }
 
 // sinks returns the sinks of the selected subsets that may cause a reload, separated by commas.

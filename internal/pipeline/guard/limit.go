@@ -1,5 +1,5 @@
-// Package guard has the rules of invariant I10: Millrace destroys nothing on its own. They are pure
-// functions, which the leader's controller, the sinks' driver and the simulation share.
+// Package guard has the rules and the vocabulary of invariant I10: Millrace destroys nothing on its
+// own. They are pure, and the leader's controller, the workers and the sinks' driver share them.
 package guard
 
 const (

@@ -23,9 +23,11 @@ type Terms struct {
 	LostLog bool `json:"lost_log,omitempty"`
 	// Repair means that the reload replaces a requested comparison.
 	Repair bool `json:"repair,omitempty"`
+	// Automatic is as in connectors.TableEvent.
+	Automatic bool `json:"automatic,omitempty"`
 }
 
-// With adds the Removal and LostLog of a request.
+// With adds the Removal, LostLog and Planned of a request.
 func (t Terms) With(r connectors.ReloadRequest) Terms {
 	switch r.Removal {
 	case connectors.RemoveAll:
@@ -35,6 +37,7 @@ func (t Terms) With(r connectors.ReloadRequest) Terms {
 		t.Limited = addSinks(t.Limited, r.For)
 	}
 	t.LostLog = t.LostLog || r.LostLog
+	t.Automatic = t.Automatic || !r.Planned
 	return t
 }
 
@@ -60,11 +63,13 @@ func (t Terms) AfterLostLog() Terms {
 // CauseLostLog is the connectors.TableEvent.Cause of a reload with LostLog.
 const CauseLostLog = "may have changes in a lost part of the log"
 
-// Apply adds the terms to an event, if it belongs to a reload.
+// Apply adds the terms to an event of their table.
 func (t Terms) Apply(e *connectors.TableEvent) {
+	e.Doubted = t.Limited == everySink
 	if e.Reload == "" {
 		return
 	}
+	e.Automatic = t.Automatic
 	e.Limited, e.Keeping, e.Confirmed = t.Limited, t.Keeping, t.Confirmed
 	if isWidened := t.Asked != "" && t.Asked != e.For; isWidened {
 		e.Limited, e.Exempt = everySink, withoutSinks(t.Asked, t.Limited)

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -52,6 +53,8 @@ type engine struct {
 	within, unmarked bool
 	// origin is that of the marked results, and readOrigin that of the last row from a snapshot.
 	origin, readOrigin string
+	// mark is that of the marked results.
+	mark guard.Mark
 	// truncation is the last reload that has only emptied its table.
 	truncation string
 	// audience is that of the marked results.
@@ -80,6 +83,15 @@ func (g *engine) setOrigin(ctx context.Context, origin string) (err error) {
 	}
 	if origin != g.origin {
 		err, g.origin = g.write(ctx), origin
+	}
+	return err
+}
+
+// setMark writes the marked results if somebody else has ordered the next ones.
+func (g *engine) setMark(ctx context.Context, mark guard.Mark) (err error) {
+	if mark != g.mark {
+		err = g.write(ctx)
+		g.mark = mark
 	}
 	return err
 }
@@ -215,6 +227,9 @@ func (g *engine) processEvent(ctx context.Context, m *kafka.Fetched, inputs []*i
 
 // adoptOrigin sets the origin of a row's results. Those of a held change are only for copies.
 func (g *engine) adoptOrigin(ctx context.Context, m *kafka.Fetched) error {
+	if err := g.setMark(ctx, tableevent.MarkOf(m.Headers)); err != nil {
+		return err
+	}
 	if !g.backlog.holds(m) {
 		return g.setOrigin(ctx, tableevent.OriginOf(m.Headers))
 	}
@@ -369,6 +384,9 @@ func (g *engine) followTable(ctx context.Context, m *kafka.Fetched, in *input, e
 	if err := cmp.Or(g.setOrigin(ctx, origin), g.address(ctx, audience{})); err != nil {
 		return err
 	}
+	if err := g.setMark(ctx, tableevent.MarkOfReload(&e.TableEvent)); err != nil {
+		return err
+	}
 	if sample := g.sampleOf(m, e); sample != nil {
 		if e.Definition != nil && (in.shape.Stream || e.Partitions == 1) {
 			if err := g.migrate(ctx, in, sample.Table, e.Definition.Columns); err != nil {
@@ -430,6 +448,9 @@ func (g *engine) emit(ctx context.Context, op string, row, old change.Row, label
 	}
 	if g.origin != tableevent.OriginLog {
 		m.Headers = append(m.Headers, kafka.Header{Key: tableevent.OriginHeader, Value: []byte(g.origin)})
+	}
+	if g.mark != (guard.Mark{}) && g.origin != tableevent.OriginLoad {
+		m.Headers = append(m.Headers, kafka.Header{Key: guard.MarkHeader, Value: []byte(g.mark.String())})
 	}
 	// Without an empty list, sinks would take a part's result for a row of another sink's reload.
 	narrow := g.origin != tableevent.OriginLog && g.ledger.Running[g.inputs[0].name].For != ""

@@ -225,6 +225,7 @@ func (r reloader) reloadResults(ctx context.Context, cause *kafka.Fetched, t ter
 	e.Kind, e.Cause, e.New, e.Rename = connectors.TableReloadEnded, "", false, nil
 	e.Reload = fmt.Sprint(cause.Topic, "@", cause.Offset, ".", len(l.Owed))
 	t.setIn(&e.TableEvent)
+	e.Ordered, e.Gap = false, "" // they belong to the root's last event
 	m := &kafka.Fetched{
 		Topic: cause.Topic, TimestampMS: cause.TimestampMS, Headers: []kafka.Header{r.inputs[0].shape.Label.Header()},
 	}

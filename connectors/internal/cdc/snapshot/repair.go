@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 // A repair reads rows by their keys, as one chunk outside any reload. Each delete precedes the read
@@ -145,7 +146,7 @@ func (n *rowRepairer[K, P, T]) repairChunk(ctx context.Context, c Conn[K, P, T],
 		return err
 	}
 	var failed error
-	if err := n.stream.atLogEnd(ctx, c, func() { failed = n.emitRepair(ctx, l, k, r.For) }); err != nil {
+	if err := n.stream.atLogEnd(ctx, c, func() { failed = n.emitRepair(ctx, l, k, r) }); err != nil {
 		return err
 	}
 	return failed
@@ -180,7 +181,9 @@ func keyNames(t *record.Table) (names []string) {
 }
 
 // emitRepair hands on the records of a chunk that the log has not overtaken.
-func (n *rowRepairer[K, P, T]) emitRepair(ctx context.Context, l *lookup[K, T], k *chunk[K, P], sinks string) error {
+func (n *rowRepairer[K, P, T]) emitRepair(
+	ctx context.Context, l *lookup[K, T], k *chunk[K, P], r *connectors.RepairRequest,
+) error {
 	a := n.announcer
 	if !slices.Contains(n.inFlight.windowsOf(k.id), k) || k.spoiled || !n.reloads.isIdle(k.id) ||
 		!n.catalog.current(l) ||
@@ -197,11 +200,16 @@ func (n *rowRepairer[K, P, T]) emitRepair(ctx context.Context, l *lookup[K, T], 
 	if k.hasOrphans() {
 		return ErrOutdated
 	}
+	var headers []record.Header
+	if r.For != "" {
+		headers = append(headers, record.TextHeader(connectors.ForHeader, r.For))
+	}
+	if r.Mark != "" {
+		headers = append(headers, record.TextHeader(guard.MarkHeader, r.Mark))
+	}
 	for i := range b.Records {
 		b.Records[i].Value.(*record.ChangeEvent).Source.Reload = true
-		if sinks != "" {
-			b.Records[i].Headers = []record.Header{record.TextHeader(connectors.ForHeader, sinks)}
-		}
+		b.Records[i].Headers = slices.Clone(headers)
 	}
 	return n.log.Send(ctx, b)
 }

@@ -1,0 +1,58 @@
+package guard
+
+import (
+	"bytes"
+	"strings"
+)
+
+// MarkHeader is the header with the Mark of a change. A change that has the ID of its transaction
+// and no mark comes from an unbroken log.
+const MarkHeader = "millrace.order"
+
+// Orderer is the party that has ordered a change of a copy.
+type Orderer string
+
+const (
+	// ByMillrace is the zero value, so a change without a mark counts as automatic.
+	ByMillrace Orderer = ""
+	// ByLog marks a change in the source's log. With an incident, that log is broken.
+	ByLog Orderer = "log"
+	// ByOrderedReload marks the rows of a reload that an unbroken log or the plan of an edit has ordered.
+	ByOrderedReload Orderer = "reload"
+	// ByUser marks a repair whose losses a user has confirmed.
+	ByUser Orderer = "user"
+	// ByKeep marks a repair after the answer keep. It adds rows, and notes the others as kept.
+	ByKeep Orderer = "keep"
+)
+
+// Mark says who has ordered a change.
+type Mark struct {
+	By Orderer
+	// Incident identifies the cause of automatic work. It has no space, and may be empty.
+	Incident string
+}
+
+// String returns the value of the MarkHeader.
+func (m Mark) String() string {
+	if m.Incident == "" {
+		return string(m.By)
+	}
+	return string(m.By) + " " + m.Incident
+}
+
+// ParseMark reads the value of a MarkHeader. An unknown orderer counts as Millrace.
+func ParseMark(value string) Mark {
+	by, incident, _ := strings.Cut(value, " ")
+	switch Orderer(by) {
+	case ByLog, ByOrderedReload, ByUser, ByKeep:
+		return Mark{By: Orderer(by), Incident: incident}
+	default:
+		return Mark{Incident: incident}
+	}
+}
+
+// NamesIncident reports whether the value of a MarkHeader has an incident.
+func NamesIncident(value []byte) bool { return bytes.IndexByte(value, ' ') >= 0 }
+
+// IsUnbrokenLog reports whether a change may replace a row without saving it.
+func (m Mark) IsUnbrokenLog() bool { return m.By == ByLog && m.Incident == "" }

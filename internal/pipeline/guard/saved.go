@@ -1,0 +1,97 @@
+package guard
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"strings"
+)
+
+const (
+	// SavesKey is the config key with which a pipeline switches off the saving of rows in a sink.
+	SavesKey = "saved.rows.enabled"
+	// SavedNotePrefix begins the names of a sink's notes that hold a SavedTable.
+	SavedNotePrefix = "saved/"
+	// RequestSignal is the kind of signal whose data is a Request.
+	RequestSignal = "saved-rows"
+	// ReportDetail is the key of a sink's Report in the details of its task.
+	ReportDetail = "saved.rows"
+)
+
+// SavedTable describes a table of the target with the former rows of a copy. Later releases read
+// its JSON: only add fields.
+type SavedTable struct {
+	// Name and Copy are names in the target. Table is the copy's name at the source.
+	Name  string `json:"name"`
+	Copy  string `json:"copy"`
+	Table string `json:"table"`
+	// Incident is a result of IncidentID.
+	Incident    string `json:"incident"`
+	BeganUnixMS int64  `json:"began"`
+	// Rows is the latest count of the rows that differ from the copy. Uncounted means that the sink
+	// may have saved further rows since.
+	Rows      int64 `json:"rows,omitempty"`
+	Uncounted bool  `json:"uncounted,omitempty"`
+	// Whole marks the rows of a source's table that another one has replaced. They stay as they are,
+	// and do not expire.
+	Whole bool `json:"whole,omitempty"`
+}
+
+// IncidentID returns the short name under which users see an incident of a Mark.
+func IncidentID(incident string) string {
+	sum := sha256.Sum256([]byte(incident))
+	return fmt.Sprintf("i%x", sum[:4])
+}
+
+// ReadSavedNote returns the table in a sink's note. ok is false for other notes.
+func ReadSavedNote(name string, value []byte) (table SavedTable, ok bool) {
+	return table, strings.HasPrefix(name, SavedNotePrefix) && json.Unmarshal(value, &table) == nil
+}
+
+// Request is work for a sink on its saved rows. All its parts can be repeated.
+type Request struct {
+	// ID identifies the Result. It is empty for Count and Proven.
+	ID string `json:"id,omitempty"`
+	// Count updates the tables that are Uncounted.
+	Count bool `json:"count,omitempty"`
+	// Undo puts the rows of these tables back in this order, and notes them as kept.
+	Undo []SavedTable `json:"undo,omitempty"`
+	// Discard drops these tables.
+	Discard []string `json:"discard,omitempty"`
+	// Release ends the keeping of rows in the copies of these source tables.
+	Release []string `json:"release,omitempty"`
+	// Proven has, by source table, the gap after which its copy is right again. Only the worker reads it.
+	Proven map[string]string `json:"proven,omitempty"`
+}
+
+// Result is the end of a Request.
+type Result struct {
+	ID string `json:"id"`
+	// Error is empty after a success.
+	Error string `json:"error,omitempty"`
+}
+
+// Report has a sink's saved tables, and the results of its latest requests.
+type Report struct {
+	Tables  []SavedTable `json:"tables,omitempty"`
+	Results []Result     `json:"results,omitempty"`
+}
+
+// nameBytesMax is PostgreSQL's limit for a name, the lowest of all targets.
+const nameBytesMax = 63
+
+// SavedName returns the name of a table with saved rows of a copy. id tells such tables apart.
+func SavedName(copyName, id string) string { return sideName(copyName, "saved", id) }
+
+// KeptName returns the name of the table whose keys are those of a copy's kept rows. It is the same
+// for all connectors, so the rows stay kept when an edit replaces the sink.
+func KeptName(copyName string) string { return sideName(copyName, "kept", "") }
+
+// sideName leaves a namespace as it is, and shortens only the table's own name.
+func sideName(name, kind, id string) string {
+	dot := strings.LastIndexByte(name, '.') + 1
+	own := name[dot:]
+	sum := sha256.Sum256([]byte(strings.ToLower(own) + "\x00" + id)) // some servers fold the case of names
+	suffix := fmt.Sprintf("__%s_%x", kind, sum[:4])
+	return name[:dot] + strings.ToValidUTF8(own[:min(len(own), nameBytesMax-len(suffix))], "") + suffix
+}
