@@ -73,8 +73,9 @@ func (cfg *taskConfig) staleRows(tgt *target, rows follow.Stale) string {
 	if rows.Stamp > 0 {
 		from += fmt.Sprintf(" AND ifNull(%s, 0) < %d", follow.StampColumn, rows.Stamp)
 	}
-	if rows.Column != "" {
-		from += " AND " + quote(rows.Column) + " = " + literal(rows.Value)
+	from += inShard(rows.Shard)
+	if rows.Except != "" {
+		from += " AND NOT " + hasKeyIn(tgt, rows.Except)
 	}
 	switch cfg.following.Shape {
 	case tables.SoftDelete:

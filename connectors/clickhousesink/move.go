@@ -10,30 +10,12 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 )
 
-// CopyRows implements follow.Target. The copy of a user's table has the sink's engine, because a
-// replicated or distributed table would share its rows with the copy.
+// CopyRows implements follow.Target.
 func (ed *tableEditor) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
 	defer ed.catalog.forgetTable(to)
-	tgt, err := ed.catalog.reread(ctx, from)
+	b, rows, err := ed.planCopy(ctx, from)
 	if err != nil {
 		return err
-	}
-	b, err := ed.catalog.blueprintOf(ctx, tgt)
-	if err != nil {
-		return err
-	}
-	rows := ed.cfg.liveRows(tgt)
-	if !b.replaces() {
-		rows, b.key, b.order = quote(from)+" WHERE 1", nil, nil
-	}
-	if shard.Column != "" {
-		rows += " AND " + quote(shard.Column) + " = " + literal(shard.Value)
-	}
-	if b.designed {
-		b.settings = ""
-		if ed.cfg.serverVersion >= tokens {
-			b.settings = " SETTINGS " + ownSetting + ", " + nullableKey
-		}
 	}
 	if err := ed.db.dropCopy(ctx, to); err != nil {
 		return err
@@ -41,7 +23,39 @@ func (ed *tableEditor) CopyRows(ctx context.Context, from, to string, shard foll
 	if err := ed.db.run(ctx, ed.designer.tableSQL(to, b)); err != nil {
 		return err
 	}
-	return ed.rebuilder.copyInto(ctx, to, b, rows)
+	return ed.rebuilder.copyInto(ctx, to, b, rows+inShard(shard))
+}
+
+// planCopy returns the blueprint for a copy of a table, and the FROM clause of its rows. The copy of
+// a user's table has the sink's engine, because a replicated or distributed table would share its
+// rows with the copy.
+func (ed *tableEditor) planCopy(ctx context.Context, table string) (b *blueprint, rows string, err error) {
+	tgt, err := ed.catalog.reread(ctx, table)
+	if err != nil {
+		return nil, "", err
+	}
+	if b, err = ed.catalog.blueprintOf(ctx, tgt); err != nil {
+		return nil, "", err
+	}
+	rows = ed.cfg.liveRows(tgt)
+	if !b.replaces() {
+		rows, b.key, b.order = quote(table)+" WHERE 1", nil, nil
+	}
+	if b.designed {
+		b.settings = ""
+		if ed.cfg.serverVersion >= tokens {
+			b.settings = " SETTINGS " + ownSetting + ", " + nullableKey
+		}
+	}
+	return b, rows, nil
+}
+
+// inShard continues a condition with that for the rows of a shard.
+func inShard(shard follow.Shard) string {
+	if shard.Column == "" {
+		return ""
+	}
+	return " AND " + quote(shard.Column) + " = " + literal(shard.Value)
 }
 
 // Clear implements follow.Target. TRUNCATE would need another privilege.
@@ -66,7 +80,26 @@ func (ed *tableEditor) HasDependents(ctx context.Context, table string) (bool, e
 
 // MoveRows fills an empty table with the rows of another, by column name. They get the version of
 // the table event, because their own may come from another partition and exceed that of later rows.
-func (ed *tableEditor) MoveRows(ctx context.Context, from, to string) error {
+func (ed *tableEditor) MoveRows(ctx context.Context, from, to string) (err error) {
+	version := ""
+	if ed.event != nil && !ed.cfg.mode.insert {
+		if version, err = ed.versionAt(ctx, ed.event.Offset); err != nil {
+			return err
+		}
+	}
+	return ed.insertAll(ctx, from, to, version)
+}
+
+// versionAt returns the version of an offset in the partition of the present event.
+func (ed *tableEditor) versionAt(ctx context.Context, offset int64) (string, error) {
+	tp := connectors.TopicPartition{Topic: ed.event.From(), Partition: ed.event.Partition}
+	p := ed.versions.partitionOf(tp, ed.event.Offset)
+	err := ed.versions.base(ctx)
+	return strconv.FormatUint(p.version(offset), 10), err
+}
+
+// insertAll inserts the rows of a table into another one. They get a version, unless that is empty.
+func (ed *tableEditor) insertAll(ctx context.Context, from, to, version string) error {
 	src, err := ed.catalog.reread(ctx, from)
 	if err != nil {
 		return err
@@ -82,11 +115,8 @@ func (ed *tableEditor) MoveRows(ctx context.Context, from, to string) error {
 			continue
 		}
 		value, err := ed.movedValue(ctx, src, c, &dst.columns[at])
-		if i == src.version && ed.event != nil && !ed.cfg.mode.insert {
-			tp := connectors.TopicPartition{Topic: ed.event.From(), Partition: ed.event.Partition}
-			p := ed.versions.partitionOf(tp, ed.event.Offset)
-			err = ed.versions.base(ctx)
-			value = strconv.FormatUint(p.version(ed.event.Offset), 10)
+		if i == src.version && version != "" {
+			value = version
 		}
 		if err != nil {
 			return err

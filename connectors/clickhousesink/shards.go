@@ -42,19 +42,17 @@ func (ed *tableEditor) updateShard(
 	if err != nil {
 		return err
 	}
-	value, inShard := "CAST("+value+" AS "+typ+")", "1"
-	if shard.Column != "" {
-		inShard = quote(shard.Column) + " = " + literal(shard.Value)
-	}
+	value, condition := "CAST("+value+" AS "+typ+")", "1"
+	condition += inShard(shard)
 	// The count also finds a value that does not fit. The server would retry such a mutation forever.
 	differing, err := ed.db.readAll(ctx, table, fmt.Sprintf(
 		"SELECT toString(count()) FROM %s WHERE %s AND ifNull(%s != %s, isNull(%[3]s) != isNull(%[4]s))",
-		quote(table), inShard, name, value), 1)
+		quote(table), condition, name, value), 1)
 	if err != nil || len(differing) == 0 || differing[0][0] == "0" {
 		return err
 	}
 	if ed.cfg.serverVersion < syncMutations {
 		value = "materialize(" + value + ")" // these servers fail on a nullable constant
 	}
-	return ed.db.mutate(ctx, table, "UPDATE "+name+" = "+value+" WHERE "+inShard)
+	return ed.db.mutate(ctx, table, "UPDATE "+name+" = "+value+" WHERE "+condition)
 }

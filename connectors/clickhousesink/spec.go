@@ -128,7 +128,7 @@ var spec = configdef.New(append([]configdef.Key{
 	{Name: keyVersions, Type: configdef.String, Default: "millrace_versions", Importance: configdef.Low, Group: "Table", Doc: "Table that stores the first version number of each topic partition. The sink creates it if it is missing. If the server has replicas behind a load balancer, create it yourself as a replicated table."},
 	evolution,
 	follow.TruncateKey(), tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(),
-	tables.ReplaceKey(), tables.TakeOverKey(),
+	tables.ReplaceKey(), tables.TakeOverKey(), tables.SavesKey(),
 	tables.ShapeKey(tables.SoftDelete, tables.History),
 	{Name: keyNulls, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: "Schema", Doc: "Whether the sink writes the type's default (0, empty text) for null in a column that is not Nullable. Otherwise such a null is an error of its record. Columns that the sink creates are Nullable, except those of the key."},
 	tables.RoundingKey(),

@@ -55,13 +55,6 @@ func (sw *staleSweeper) sweep(ctx context.Context, table string, rows follow.Sta
 	if err != nil {
 		return err
 	}
-	var names []string
-	for i, c := range tgt.columns {
-		kept := c.fixed || !tgt.sorted || slices.Contains(tgt.placing, c.name)
-		if kept && !c.generated && i != tgt.version && i != tgt.deleted {
-			names = append(names, quote(c.name))
-		}
-	}
 	from := sw.cfg.staleRows(tgt, rows)
 	switch sw.cfg.following.Shape {
 	case tables.SoftDelete:
@@ -72,8 +65,20 @@ func (sw *staleSweeper) sweep(ctx context.Context, table string, rows follow.Sta
 		}
 	case tables.Mirror:
 	}
-	values := append(slices.Clone(names), quote(sw.cfg.version)+" + 1", "1")
-	return sw.db.insertFrom(ctx, table, append(names, quote(sw.cfg.version), quote(sw.cfg.deleted)), values, tgt, from)
+	return sw.insertDeletes(ctx, tgt, from, quote(sw.cfg.version)+" + 1")
+}
+
+// insertDeletes inserts a delete with a version for each row of a FROM clause.
+func (sw *staleSweeper) insertDeletes(ctx context.Context, tgt *target, from, version string) error {
+	var names []string
+	for i, c := range tgt.columns {
+		kept := c.fixed || !tgt.sorted || slices.Contains(tgt.placing, c.name)
+		if kept && !c.generated && i != tgt.version && i != tgt.deleted {
+			names = append(names, quote(c.name))
+		}
+	}
+	values := append(slices.Clone(names), version, "1")
+	return sw.db.insertFrom(ctx, tgt.name, append(names, quote(sw.cfg.version), quote(sw.cfg.deleted)), values, tgt, from)
 }
 
 // retire writes the rows of a FROM clause again, with a time in a column.

@@ -100,6 +100,10 @@ func (t *task) FollowTable(
 
 // Put implements connectors.SinkTask.
 func (t *task) Put(ctx context.Context, records []record.Record) error {
+	records, err := t.follower.Admit(ctx, records)
+	if err != nil {
+		return err
+	}
 	return t.collector.collect(ctx, records)
 }
 

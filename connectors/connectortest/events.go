@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 // RunEvents runs each case of table events in one task, and again with a crash at each step.
@@ -274,6 +275,8 @@ type sourceTable struct {
 	reload     string
 	// mark changes each event, unless it is nil.
 	mark func(*connectors.TableEvent)
+	// order is the guard.MarkHeader of each row, unless it is empty.
+	order string
 }
 
 // create describes and loads a new table. The name may begin with a database. See define for the columns.
@@ -400,5 +403,9 @@ func (s *sourceTable) change(op record.Op, values []any) {
 	if op == record.OpDelete {
 		c.Before, c.After = c.After, nil
 	}
-	s.r.send(message{Record: record.Record{Topic: s.topic(), Value: c}})
+	m := message{Record: record.Record{Topic: s.topic(), Value: c}}
+	if s.order != "" {
+		m.Headers = []record.Header{record.TextHeader(guard.MarkHeader, s.order)}
+	}
+	s.r.send(m)
 }

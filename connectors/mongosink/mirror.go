@@ -95,6 +95,10 @@ func (m *mirror) FollowTable(
 
 // Put implements connectors.SinkTask.
 func (m *mirror) Put(ctx context.Context, records []record.Record) error {
+	records, err := m.follower.Admit(ctx, records)
+	if err != nil {
+		return err
+	}
 	for i := range records {
 		if err := m.takeRow(ctx, &records[i], i); err != nil {
 			m.reset()

@@ -23,7 +23,7 @@ var mirrorSpec = configdef.New(
 			"collection in the collection " + catalogName + ". The other keys of this group have no effect without it.",
 	},
 	follow.TruncateKey(), tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(),
-	tables.MergeKey("Schema"), tables.ReplaceKey(), tables.TakeOverKey(), tables.ShapeKey(),
+	tables.MergeKey("Schema"), tables.ReplaceKey(), tables.TakeOverKey(), tables.SavesKey(), tables.ShapeKey(),
 	configdef.Key{
 		Name: tables.Purpose, Type: configdef.String, NoDefault: true, OneOf: []string{connectors.PurposeApplication},
 		Importance: configdef.Low, Group: "Schema", Rows: configdef.RowsChange,

@@ -84,14 +84,7 @@ func (m *mirror) takeDocument(
 	if text.Kind != record.KindText {
 		return errors.New("the row lacks its _id as text")
 	}
-	idWith := func(own any) (docID, error) {
-		return l.id(func(name string) (any, error) {
-			if name == idColumn {
-				return own, nil
-			}
-			return keyValue(c.Table, row, name)
-		})
-	}
+	idWith := func(own any) (docID, error) { return l.idOfDocument(c.Table, row, own) }
 	if c.Op == record.OpDelete {
 		return removeDocument(p, l, c, string(text.B), idWith, index)
 	}
@@ -131,6 +124,16 @@ func (m *mirror) takeDocument(
 		return m.put(p, r, c, id, doc, index)
 	}
 	return p.replace(id, doc, index)
+}
+
+// idOfDocument returns the _id in the mirror of a document whose own _id is given.
+func (l *layout) idOfDocument(t *record.Table, row record.Row, own any) (docID, error) {
+	return l.id(func(name string) (any, error) {
+		if name == idColumn {
+			return own, nil
+		}
+		return keyValue(t, row, name)
+	})
 }
 
 // allowIDTexts prepares a collection for its first document with idTextField.

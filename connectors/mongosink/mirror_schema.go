@@ -259,6 +259,9 @@ func (m *mirror) CopyColumn(ctx context.Context, name, from, to string, shard fo
 
 // Sweep implements follow.Target.
 func (m *mirror) Sweep(ctx context.Context, name string, rows follow.Stale) error {
+	if err := m.stampKept(ctx, name, rows); err != nil {
+		return err
+	}
 	if err := m.waiting.changeBoth(ctx, name, func(c *mongo.Collection) error {
 		_, err := c.DeleteMany(ctx, staleFilter(rows))
 		return err
@@ -275,7 +278,11 @@ func (m *mirror) Clear(ctx context.Context, name string) error {
 
 // pour runs an aggregation whose last stage writes a shard's documents to another collection.
 func (m *mirror) pour(ctx context.Context, from string, shard follow.Shard, stage string, to any) error {
-	stages := mongo.Pipeline{{{Key: "$match", Value: inShard(shard)}}, {{Key: stage, Value: to}}}
+	return m.aggregate(ctx, from, mongo.Pipeline{{{Key: "$match", Value: inShard(shard)}}, {{Key: stage, Value: to}}})
+}
+
+// aggregate runs an aggregation that returns no documents.
+func (m *mirror) aggregate(ctx context.Context, from string, stages mongo.Pipeline) error {
 	cursor, err := m.db.Collection(from).Aggregate(ctx, stages)
 	if err == nil {
 		err = cursor.Close(ctx)

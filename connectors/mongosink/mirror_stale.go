@@ -25,6 +25,9 @@ func (m *mirror) Count(
 	if err := m.waiting.settleCollection(ctx, name); err != nil { // their former versions would count as stale
 		return found, err
 	}
+	if err := m.stampKept(ctx, name, rows); err != nil {
+		return found, err
+	}
 	collection := m.db.Collection(name)
 	found.Rows, err = collection.CountDocuments(ctx, staleFilter(rows))
 	if err != nil || found.Rows == 0 || len(key) == 0 {
@@ -40,6 +43,19 @@ func (m *mirror) Count(
 		found.Keys = append(found.Keys, []string{strings.ReplaceAll(printID(d), `"`, "")})
 	}
 	return found, explain(err)
+}
+
+// stampKept gives the kept documents the stamp of a reload, so that they are not stale.
+func (m *mirror) stampKept(ctx context.Context, name string, rows follow.Stale) error {
+	if rows.Except == "" {
+		return nil
+	}
+	return m.forIDs(ctx, rows.Except, nil, func(ids bson.A) error {
+		stamp := operation("$set", follow.StampColumn, rows.Stamp)
+		bypass := options.UpdateMany().SetBypassDocumentValidation(m.bypass)
+		_, err := m.db.Collection(name).UpdateMany(ctx, fieldAmong(idColumn, ids), stamp, bypass)
+		return err
+	})
 }
 
 // printID returns a document's _id as JSON.

@@ -216,6 +216,20 @@ func (t *task) edit(ctx context.Context, x *index, to string, change func(source
 
 // editAs is edit with a version for all documents, unless that is 0.
 func (t *task) editAs(ctx context.Context, x *index, to string, version int64, change func(source) bool) error {
+	if err := t.checkWholeSource(ctx, x); err != nil {
+		return err
+	}
+	return t.rewrite(ctx, x.name, everything, func(h *hit) ([]*write, error) {
+		if !change(h.Source) {
+			return nil, nil
+		}
+		doc, err := h.document()
+		return []*write{{place: place{cmp.Or(to, h.Index), h.ID}, version: cmp.Or(version, h.Version), doc: doc}}, err
+	})
+}
+
+// checkWholeSource returns an error unless an index returns its documents as it has got them.
+func (t *task) checkWholeSource(ctx context.Context, x *index) error {
 	for _, concrete := range x.concrete {
 		m, err := t.mappingOf(ctx, concrete)
 		if err != nil {
@@ -225,11 +239,5 @@ func (t *task) editAs(ctx context.Context, x *index, to string, version int64, c
 			return fmt.Errorf("index %s leaves fields out of _source, which the change would erase", concrete)
 		}
 	}
-	return t.rewrite(ctx, x.name, everything, func(h *hit) ([]*write, error) {
-		if !change(h.Source) {
-			return nil, nil
-		}
-		doc, err := h.document()
-		return []*write{{place: place{cmp.Or(to, h.Index), h.ID}, version: cmp.Or(version, h.Version), doc: doc}}, err
-	})
+	return nil
 }

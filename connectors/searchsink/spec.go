@@ -132,7 +132,7 @@ var spec = configdef.New(
 			"needs " + connectors.TableEventsKey + "=true. Not set: the server guesses each type from the first value.",
 	},
 	follow.TruncateKey(), tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(),
-	tables.ReplaceKey(), tables.TakeOverKey(),
+	tables.ReplaceKey(), tables.TakeOverKey(), tables.SavesKey(),
 	tables.PurposeKey("the members of JSON columns are searchable. It needs "+tables.Evolution+"=evolve."),
 	configdef.Key{
 		Name: keyValues, Type: configdef.String, NoDefault: true, OneOf: []string{plainValues, extendedValues},

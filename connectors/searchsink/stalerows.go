@@ -16,16 +16,32 @@ func (t *task) rewriteStale(
 	if rows.Stamp > 0 {
 		query = object{"bool": object{"must_not": object{"range": object{follow.StampColumn: object{"gte": rows.Stamp}}}}}
 	}
+	kept, err := t.idsIn(ctx, rows.Except)
+	if err != nil {
+		return err
+	}
 	needsSource := shape != tables.Mirror || rows.Column != ""
 	return t.rewrite(ctx, name, query, func(h *hit) ([]*write, error) {
 		old, err := h.document()
 		if err == nil && h.Source == nil && needsSource {
 			err = fmt.Errorf("index %s has no _source, which shapes and shards need", h.Index)
 		}
-		if err != nil || !inShard(h.Source, rows.Shard) || isPast(shape, old) {
+		if err != nil || kept[h.ID] || !inShard(h.Source, rows.Shard) || isPast(shape, old) {
 			return nil, err
 		}
 		return change(h, old), nil
+	})
+}
+
+// idsIn returns the IDs of an index's documents. The name may be empty.
+func (t *task) idsIn(ctx context.Context, name string) (map[string]bool, error) {
+	ids := map[string]bool{}
+	if name == "" {
+		return ids, nil
+	}
+	return ids, t.rewrite(ctx, name, everything, func(h *hit) ([]*write, error) {
+		ids[h.ID] = true
+		return nil, nil
 	})
 }
 

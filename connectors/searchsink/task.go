@@ -62,6 +62,8 @@ type write struct {
 	void    bool      // a later one has replaced it
 	timeUS  int64     // of the change, with a shape
 	once    bool      // it does not replace a document of the same version
+	// creates means that it replaces no document, and has no version.
+	creates bool
 	// declared is true for a row of a database's table, whose other rows have the same columns.
 	declared bool
 	// takenBy is the index that has taken the write. It differs from index if that is an alias.
@@ -89,6 +91,10 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 
 // Put implements connectors.SinkTask.
 func (t *task) Put(ctx context.Context, records []record.Record) error {
+	records, err := t.follower.Admit(ctx, records)
+	if err != nil {
+		return err
+	}
 	t.batch = records
 	for i := range records {
 		tp := connectors.TopicPartition{Topic: records[i].From(), Partition: records[i].Partition}
@@ -326,6 +332,10 @@ func (t *task) moved() {
 // append writes an action of a bulk request, and its document. Several records of one message share a version, so the
 // server must also take an equal one.
 func (w *write) append(dst []byte) []byte {
+	if w.creates {
+		dst = append(appendString(append(dst, `{"create":{"_index":`...), w.index), `,"_id":`...)
+		return append(w.doc.append(append(appendString(dst, w.id), "}}\n"...)), '\n')
+	}
 	action := `{"index":{"_index":`
 	if w.doc == nil {
 		action = `{"delete":{"_index":`

@@ -27,6 +27,8 @@ type cascader struct {
 	txn      *streamTx
 	copies   *copyStore
 	follower *follow.Follower
+	// saveWhere is that of the streamTarget.
+	saveWhere func(ctx context.Context, from, condition string, to follow.Destination) error
 	// children has the foreign keys by their parent. It is nil after an event.
 	children map[parentID][]reference
 	queue    []cascade
@@ -57,6 +59,8 @@ type cascade struct {
 	rows   []literals
 	set    literals
 	index  int // of a record in the batch
+	// cause is the first record of the change. Its mark applies to the children too.
+	cause *record.Record
 }
 
 func passesOn(rule string) bool { return rule == "CASCADE" || rule == "SET NULL" }
@@ -85,7 +89,9 @@ func (s *cascader) referenced(parent *follow.State) (columns []string) {
 }
 
 // queueCascades queues a delete, or an update of referenced columns.
-func (s *cascader) queueCascades(way *route, fitted *sqldb.Shape, c *record.ChangeEvent, index int) error {
+func (s *cascader) queueCascades(
+	way *route, fitted *sqldb.Shape, r *record.Record, c *record.ChangeEvent, index int,
+) error {
 	columns := s.referenced(way.copy)
 	if len(columns) == 0 {
 		return nil
@@ -109,13 +115,14 @@ func (s *cascader) queueCascades(way *route, fitted *sqldb.Shape, c *record.Chan
 	}
 	switch last := len(s.queue) - 1; {
 	case len(set) > 0:
-		s.queue = append(s.queue, cascade{way.copy, []literals{row}, set, index})
+		s.queue = append(s.queue, cascade{way.copy, []literals{row}, set, index, r})
 	case c.After != nil:
 		return nil
-	case last >= 0 && s.queue[last].parent == way.copy && s.queue[last].set == nil:
+	case last >= 0 && s.queue[last].parent == way.copy && s.queue[last].set == nil &&
+		follow.HaveSameMark(s.queue[last].cause, r):
 		s.queue[last].rows = append(s.queue[last].rows, row)
 	default:
-		s.queue = append(s.queue, cascade{way.copy, []literals{row}, nil, index})
+		s.queue = append(s.queue, cascade{way.copy, []literals{row}, nil, index, r})
 	}
 	s.affect(way.copy)
 	return nil
@@ -159,7 +166,7 @@ func (s *cascader) passOn(ctx context.Context, c cascade) error {
 			}
 		}
 		for part := range slices.Chunk(tuples, cascadeRows) {
-			if err := s.changeChildren(ctx, ref, part, set); err != nil {
+			if err := s.changeChildren(ctx, c.cause, ref, part, set); err != nil {
 				return err
 			}
 		}
@@ -190,7 +197,9 @@ func (ref *reference) effect(parent literals) (set literals, applies bool) {
 }
 
 // changeChildren deletes or updates the rows that refer to the parents, and then their own children.
-func (s *cascader) changeChildren(ctx context.Context, ref reference, parents [][]string, set literals) error {
+func (s *cascader) changeChildren(
+	ctx context.Context, cause *record.Record, ref reference, parents [][]string, set literals,
+) error {
 	if err := s.follower.CheckOwner(ctx, ref.child.Target); err != nil {
 		return err
 	}
@@ -198,7 +207,12 @@ func (s *cascader) changeChildren(ctx context.Context, ref reference, parents []
 	if err != nil {
 		return err
 	}
-	table, where := s.dialect.Quote(tgt.Name), " WHERE "+s.sql.among(spellingsIn(tgt, ref.Columns), parents)
+	refers := s.sql.among(spellingsIn(tgt, ref.Columns), parents)
+	save := func(to follow.Destination) error { return s.saveWhere(ctx, tgt.Name, refers, to) }
+	if err := s.follower.SaveBeside(ctx, cause, ref.child, save); err != nil {
+		return err
+	}
+	table, where := s.dialect.Quote(tgt.Name), " WHERE "+refers
 	statement, needed := "DELETE FROM "+table, s.referenced(ref.child)
 	if set != nil {
 		var clauses []string
@@ -233,7 +247,7 @@ func (s *cascader) changeChildren(ctx context.Context, ref reference, parents []
 		} else if n == 0 {
 			return fmt.Errorf("a cascade cannot find the rows of %s by their key: set cascade.mode=reload", tgt.Name)
 		}
-		if err := s.passOn(ctx, cascade{parent: ref.child, rows: rows, set: set}); err != nil || !more {
+		if err := s.passOn(ctx, cascade{parent: ref.child, rows: rows, set: set, cause: cause}); err != nil || !more {
 			return err
 		}
 	}

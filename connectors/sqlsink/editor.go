@@ -17,9 +17,9 @@ func followOptions(s *session, format string, store follow.Store) follow.Options
 	o := follow.Options{
 		Format: format, Evolves: s.policy.Evolve, LeavesOut: s.policy.LeaveOut, FillsItself: true,
 		FoldsCase: s.traits.FoldsCase, Store: store, Installed: s.choices.installed != nil,
-		AsideName: func(name, id string) string {
+		WithName: func(name string, change func(string) string) string {
 			schema, table := s.dialect.Split(name)
-			return s.dialect.Join(schema, tables.AsideName(table, id))
+			return s.dialect.Join(schema, change(table))
 		},
 	}
 	if !s.v.Bool(DeleteEnabled) {
@@ -210,19 +210,32 @@ func (t *tableEditor) CopyRows(ctx context.Context, from, to string, shard follo
 	if err != nil {
 		return err
 	}
-	rows := "SELECT " + sqldb.ColumnList(t.dialect, tgt.Names) + " FROM " + t.dialect.Quote(from)
-	if err := t.createAs(ctx, to, rows+" LIMIT 0"); err != nil {
+	if err := t.createLike(ctx, tgt, tgt.Names, to); err != nil {
 		return err
 	}
-	key := slices.DeleteFunc(slices.Clone(tgt.Names), func(name string) bool { return !tgt.Column(name).Key })
-	if len(key) > 0 {
-		// The rows are safe without a key that the server refuses, such as a user's on a part of a long text.
-		if err := t.alterTable(ctx, to, "ADD PRIMARY KEY ("+sqldb.ColumnList(t.dialect, key)+")"); err != nil && !lasts(err) {
-			return err
-		}
-	}
-	_, err = t.run.exec(ctx, to, t.sql.insertInto(to, tgt.Names)+" "+rows+" WHERE "+t.sql.inShard(shard))
+	_, err = t.run.exec(ctx, to, t.sql.insertInto(to, tgt.Names)+" SELECT "+sqldb.ColumnList(t.dialect, tgt.Names)+
+		" FROM "+t.dialect.Quote(from)+" WHERE "+t.sql.inShard(shard))
 	return err
+}
+
+// createLike replaces a table by an empty one with some columns and the key of tgt.
+func (t *tableEditor) createLike(ctx context.Context, tgt *sqldb.Table, columns []string, name string) error {
+	var selected []string
+	for _, column := range columns {
+		selected = append(selected, "t."+t.dialect.Column(column))
+	}
+	if err := t.createAs(ctx, name, t.sql.selectNone(selected, tgt.Name)); err != nil {
+		return err
+	}
+	key := keyNames(tgt)
+	if len(key) == 0 {
+		return nil
+	}
+	// The rows are safe without a key that the server refuses, such as a user's on a part of a long text.
+	if err := t.alterTable(ctx, name, "ADD PRIMARY KEY ("+sqldb.ColumnList(t.dialect, key)+")"); err != nil && !lasts(err) {
+		return err
+	}
+	return nil
 }
 
 // createAs replaces a table by one with the columns of a query.
@@ -248,7 +261,11 @@ func (t *tableEditor) deleteRows(ctx context.Context, table, condition string) e
 
 // Sweep implements follow.Target. Reloads have side tables, so it always takes the whole shard.
 func (t *tableEditor) Sweep(ctx context.Context, table string, rows follow.Stale) error {
-	return t.retire(ctx, table, t.sql.inShard(rows.Shard), rows.TimeUS)
+	condition, err := t.staleCondition(ctx, table, rows)
+	if err != nil {
+		return err
+	}
+	return t.retire(ctx, table, condition, rows.TimeUS)
 }
 
 // retire deletes rows as the sink's shape demands.

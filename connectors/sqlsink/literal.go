@@ -53,6 +53,32 @@ func (t *sqlText) hasKey(keys []sqldb.Field, row record.Row) (string, error) {
 	return strings.Join(parts, " AND "), nil
 }
 
+// tuple returns the literals of a row's key, for among.
+func (t *sqlText) tuple(keys []sqldb.Field, row record.Row) (literals []string, err error) {
+	literals = make([]string, len(keys))
+	for i, f := range keys {
+		if literals[i], err = t.comparable(f, row[f.At]); err != nil {
+			return nil, err
+		}
+	}
+	return literals, nil
+}
+
+// fromPartner returns the end of a subquery for the row of another table that has the key of a table's row.
+func (t *sqlText) fromPartner(table, other string, key []string) string {
+	var equal []string
+	for _, name := range key {
+		column := t.dialect.Column(name)
+		equal = append(equal, "millrace_partner."+column+"="+t.dialect.Quote(table)+"."+column)
+	}
+	return " FROM " + t.dialect.Quote(other) + " millrace_partner WHERE " + strings.Join(equal, " AND ")
+}
+
+// hasPartner returns the condition that another table has the key of a table's row.
+func (t *sqlText) hasPartner(table, other string, key []string) string {
+	return "EXISTS (SELECT 1" + t.fromPartner(table, other, key) + ")"
+}
+
 // among returns the condition that columns have one of the tuples of literals.
 func (t *sqlText) among(columns []string, tuples [][]string) string {
 	var parts []string
@@ -98,6 +124,13 @@ func (t *sqlText) inShard(shard follow.Shard) string {
 func (t *sqlText) insertInto(table string, columns []string) string {
 	return "INSERT INTO " + t.dialect.Quote(table) + " (" + sqldb.ColumnList(t.dialect, columns) + ")" +
 		t.dialect.Traits().Overriding
+}
+
+// selectNone returns a query without rows for columns of a table t. Its outer join keeps MySQL from
+// copying NOT NULL to a table that is created from the query.
+func (t *sqlText) selectNone(columns []string, table string) string {
+	return "SELECT " + strings.Join(columns, ",") + " FROM (SELECT 1) one LEFT JOIN " + t.dialect.Quote(table) +
+		" t ON false LIMIT 0"
 }
 
 // closeVersions returns the statement that ends the current versions that meet a condition.

@@ -60,9 +60,7 @@ func (s sideTable) create(ctx context.Context, src *record.Table, content follow
 	for _, at := range side.Key {
 		key = append(key, side.Columns[at].Name)
 	}
-	// The outer join keeps MySQL from copying NOT NULL.
-	err = s.createAs(ctx, s.name, "SELECT "+strings.Join(selected, ",")+" FROM (SELECT 1) one LEFT JOIN "+
-		s.dialect.Quote(tgt.Name)+" t ON false LIMIT 0")
+	err = s.createAs(ctx, s.name, s.sql.selectNone(selected, tgt.Name))
 	if err == nil && len(key) > 0 {
 		err = s.alterTable(ctx, s.name, s.dialect.AddKeyClauses(tgt, src, key))
 	}
@@ -134,6 +132,9 @@ func (s sideTable) apply(ctx context.Context, src *record.Table, rows follow.Sta
 	}
 	c, stale := s.copy, s.sql.inShard(rows.Shard)
 	if c.Side() == follow.SideKeys {
+		if stale, err = s.staleCondition(ctx, c.Target, rows); err != nil {
+			return false, err
+		}
 		stale += " AND " + m.unseen
 	}
 	if err = s.retire(ctx, c.Target, stale, rows.TimeUS); err == nil && c.Side() == follow.SideRows {

@@ -106,7 +106,7 @@ func ownKeys() []configdef.Key {
 		{Name: TruncateEnabled, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: "Table", Doc: "Whether the sink empties the target table when the source table is truncated. Otherwise a truncation is an error of its record. With table events, the sink also deletes the rows that a new snapshot of a table does not find."},
 		tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.KeylessKey(),
 		tables.ShapeKey(tables.SoftDelete, tables.History), tables.ShardKey(), tables.NULKey(),
-		tables.RoutesKey("Table"), tables.ReplaceKey(), tables.TakeOverKey(),
+		tables.RoutesKey("Table"), tables.ReplaceKey(), tables.TakeOverKey(), tables.SavesKey(),
 		tables.MergeKey("Table"),
 		tables.EvolutionKey(" Not set: auto.create and auto.evolve apply."),
 		{Name: AutoCreate, Type: configdef.Boolean, Default: "true", Importance: configdef.Medium, Group: "Schema", DependsOn: []string{Evolution}, Doc: "Whether the sink creates a missing table with the source's columns and primary key. It only applies if schema.evolution is not set."},

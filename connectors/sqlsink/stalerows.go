@@ -14,7 +14,24 @@ var _ follow.SideComparer = (*streamTarget)(nil)
 
 // Count implements follow.Target. Like Sweep, it always takes the whole shard.
 func (t *tableEditor) Count(ctx context.Context, table string, rows follow.Stale, key []string) (follow.Tally, error) {
-	return t.countCurrent(ctx, table, t.sql.inShard(rows.Shard), key)
+	condition, err := t.staleCondition(ctx, table, rows)
+	if err != nil {
+		return follow.Tally{}, err
+	}
+	return t.countCurrent(ctx, table, condition, key)
+}
+
+// staleCondition selects the rows of a shard that are not kept.
+func (t *tableEditor) staleCondition(ctx context.Context, table string, rows follow.Stale) (string, error) {
+	condition := t.sql.inShard(rows.Shard)
+	if rows.Except == "" {
+		return condition, nil
+	}
+	tgt, err := t.schema.presentTarget(ctx, table)
+	if err != nil || len(tgt.Key) == 0 {
+		return condition, err
+	}
+	return condition + " AND NOT " + t.sql.hasPartner(table, rows.Except, keyNames(tgt)), nil
 }
 
 // countCurrent counts the rows that retire would change.
@@ -65,7 +82,7 @@ func (s sideTable) balance(m *sideMatch, shard follow.Shard) string {
 
 // CountUnseen implements follow.SideComparer.
 func (t *streamTarget) CountUnseen(
-	ctx context.Context, s *follow.State, src *record.Table, shard follow.Shard, key []string,
+	ctx context.Context, s *follow.State, src *record.Table, rows follow.Stale, key []string,
 ) (found follow.Tally, exists bool, err error) {
 	side := t.sideOf(s)
 	m, err := side.match(ctx, src)
@@ -73,9 +90,12 @@ func (t *streamTarget) CountUnseen(
 	case m == nil:
 		return found, false, err
 	case s.Side() == follow.SideKeys:
-		found, err = t.countCurrent(ctx, s.Target, t.sql.inShard(shard)+" AND "+m.unseen, key)
+		var stale string
+		if stale, err = t.staleCondition(ctx, s.Target, rows); err == nil {
+			found, err = t.countCurrent(ctx, s.Target, stale+" AND "+m.unseen, key)
+		}
 	default:
-		from := " FROM " + side.balance(m, shard) + " WHERE surplus>0"
+		from := " FROM " + side.balance(m, rows.Shard) + " WHERE surplus>0"
 		found.Rows, err = t.queryNumber(ctx, s.Target, "coalesce(sum(surplus),0)", from)
 	}
 	return found, true, err

@@ -67,6 +67,8 @@ type storedCopy struct {
 	Differs string              `json:"differs,omitempty"`
 	Flaw    *connectors.Finding `json:"flaw,omitempty"`
 	Guard   follow.Guard        `json:"guard,omitzero"`
+
+	Continuity follow.Continuity `json:"continuity,omitzero"`
 }
 
 type storedTodo struct {
@@ -98,7 +100,7 @@ func storedCopyOf(s *follow.State, shardColumn string) storedCopy {
 	c := storedCopy{
 		copyDetails: *detailsOf(s), Source: s.Name, Origin: s.Origin, Target: s.Target, Dropped: s.Dropped, Naming: s.Naming,
 		Layout: s.Layout, Aliases: s.Aliases, Todo: storedTodo{s.Todo, detailsOf(s).relax, s.Todo.Rekey}, Flaw: s.Flaw,
-		Guard: s.Guard,
+		Guard: s.Guard, Continuity: s.Continuity,
 	}
 	if s.Layout.Has(shardColumn) {
 		c.Shard = s.Origin
@@ -126,7 +128,7 @@ func (c *storedCopy) state() *follow.State {
 	s.Name, s.Origin, s.Target, s.Dropped, s.Naming = c.Source, cmp.Or(c.Origin, c.Shard), c.Target, c.Dropped, c.Naming
 	s.Layout, s.Aliases, s.Todo, s.Complete = c.Layout, c.Aliases, c.Todo.Todo, c.Digest != ""
 	s.Todo.Rekey, s.Ended.ID = s.Todo.Rekey || c.Todo.DropKey, c.Reloaded
-	s.Guard = c.Guard
+	s.Guard, s.Continuity = c.Guard, c.Continuity
 	if s.Flaw = c.Flaw; c.Flaw == nil && c.Differs != "" {
 		s.Differ(c.Differs)
 	}

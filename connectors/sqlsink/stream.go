@@ -50,6 +50,7 @@ func newStream(ctx context.Context, t *topicSink) (*stream, error) {
 		outdated: map[string]bool{},
 	}
 	target := newStreamTarget(tx, t.changes, t.names, t.writer)
+	target.replacer = t.replacer
 	options := followOptions(t.session, t.names.namer.Format, store)
 	options.Rounder = t.schema.rounder
 	var followed follow.Target = target
@@ -66,6 +67,7 @@ func newStream(ctx context.Context, t *topicSink) (*stream, error) {
 	}
 	follower.RecordOwners(ctx)
 	cascades := &cascader{session: t.session, schema: t.schema, txn: tx, copies: store, follower: follower}
+	cascades.saveWhere = target.saveWhere
 	w := &streamWriter{
 		session: t.session, schema: t.schema, changes: t.changes, writer: t.writer, txn: tx, copies: store,
 		cascades: cascades,
@@ -86,8 +88,13 @@ func newStream(ctx context.Context, t *topicSink) (*stream, error) {
 // writeBatch writes the records that were put, and commits if asked to.
 func (s *stream) writeBatch(ctx context.Context, commit bool) error {
 	defer func() { s.changes.batch, s.seams = nil, nil }()
+	defer s.db.Unlock() // the gate may create tables
+	records := s.changes.batch
 	for attempt := 1; ; attempt++ {
 		err := s.follower.Load(ctx)
+		if err == nil {
+			s.changes.batch, err = s.follower.Admit(ctx, records)
+		}
 		if err == nil {
 			err = s.writeRecords(ctx, commit)
 		}
@@ -146,6 +153,9 @@ func (s *stream) follow(
 	defer s.db.Unlock()
 	defer s.keepMoving()()
 	tp := partitionOf(sample)
+	if e.Kind == connectors.SavedRowsRequest {
+		return nil, s.serveRequest(ctx, e, sample)
+	}
 	if s.offsets.next[tp], s.txn.inEvent = sample.Offset, true; !s.traits.CommitsAtDDL {
 		s.offsets.next[tp]++
 		err = s.txn.begin(ctx)
@@ -174,6 +184,23 @@ func (s *stream) follow(
 	return found, nil
 }
 
+// serveRequest commits a request for saved rows. It stores the present offset again, which fences an old task.
+func (s *stream) serveRequest(ctx context.Context, e connectors.TableEvent, sample *record.Record) error {
+	tp := partitionOf(sample)
+	s.offsets.next[tp], s.txn.inEvent = s.offsets.known[tp], true
+	err := s.txn.begin(ctx)
+	if err == nil {
+		_, err = s.follower.FollowTable(ctx, e, sample)
+	}
+	if s.txn.inEvent = false; err == nil {
+		err = s.txn.commit(ctx)
+	}
+	if err != nil {
+		return s.abort(ctx, err)
+	}
+	return s.follower.FinishRequest(ctx)
+}
+
 // keepMoving tells the worker that the task is alive while the server rewrites a large table.
 func (s *stream) keepMoving() (stop func()) {
 	done := make(chan struct{})
@@ -200,6 +227,7 @@ func (s *stream) forgetRoutes() {
 func (s *stream) discard() {
 	s.txn.rollback()
 	s.changes.forget()
+	s.follower.ForgetTables()
 	if len(s.copies.saved) > 0 {
 		clear(s.copies.saved)
 		s.follower.Forget()

@@ -142,7 +142,7 @@ func (s *streamReader) takeRecord(ctx context.Context, r *record.Record, index i
 	if err != nil || c.Before == nil || way.copy == nil {
 		return err
 	}
-	return s.cascades.queueCascades(way, fitted, &c, index)
+	return s.cascades.queueCascades(way, fitted, r, &c, index)
 }
 
 // fitReplaced widens the target for a row that goes to the side table first.

@@ -23,6 +23,7 @@ type streamTarget struct {
 	tx       *streamTx
 	changes  *changeSet
 	names    *tableNamer
+	replacer *replacer
 	follower *follow.Follower
 	collator collator
 }

@@ -216,7 +216,10 @@ func (t *task) CopyColumn(ctx context.Context, name, from, to string, shard foll
 
 // Sweep implements follow.Target. It writes the table again if it finds a stale row.
 func (t *task) Sweep(ctx context.Context, name string, rows follow.Stale) error {
-	err := t.with(ctx, name, func(tgt *target) error { return tgt.sweep(ctx, rows) })
+	kept, err := t.identitiesIn(ctx, rows.Except)
+	if err == nil {
+		err = t.with(ctx, name, func(tgt *target) error { return tgt.sweep(ctx, rows, kept) })
+	}
 	if err != nil {
 		return err
 	}

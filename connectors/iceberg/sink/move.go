@@ -44,35 +44,40 @@ func (*task) HasDependents(context.Context, string) (bool, error) { return true,
 func (t *task) MoveRows(ctx context.Context, from, to string) error {
 	return t.with(ctx, from, func(src *target) error {
 		return t.with(ctx, to, func(dst *target) error {
-			old, fields := src.Schema().Fields(), dst.Schema().Fields()
-			places, out := make([]int, len(fields)), make([]record.Datum, len(fields))
-			for i, f := range fields {
-				places[i] = slices.IndexFunc(old, func(o iceberg.NestedField) bool { return o.Name == f.Name })
-				if places[i] < 0 { // a user's table may spell it differently
-					places[i] = slices.IndexFunc(old, func(o iceberg.NestedField) bool { return strings.EqualFold(o.Name, f.Name) })
-				}
-			}
-			return failure(dst.Replace(ctx, fields, dst.Schema().IdentifierFieldIDs, func(write lake.RowFunc) error {
-				return src.Scan(ctx, func(row []record.Datum) (err error) {
-					for i, f := range fields {
-						if at := places[i]; at < 0 {
-							out[i], err = writeDefault(f)
-						} else {
-							out[i], err = movedValue(old[at].Type, f.Type, row[at])
-						}
-						if err == nil && f.Required && out[i].IsNull() {
-							err = errors.New("it is required, but the value is null")
-						}
-						if err != nil {
-							return connectors.WithCode(fmt.Errorf("column %q of table %s: %w", f.Name, to, err),
-								connectors.CodeTableUnsuitable, "")
-						}
-					}
-					return write(out)
-				})
+			return failure(dst.Replace(ctx, dst.Schema().Fields(), dst.Schema().IdentifierFieldIDs, func(write lake.RowFunc) error {
+				return src.Scan(ctx, dst.taking(src, write))
 			}))
 		})
 	})
+}
+
+// taking returns a function that passes the rows of another table on in the form of tgt.
+func (tgt *target) taking(src *target, write lake.RowFunc) lake.RowFunc {
+	old, fields := src.Schema().Fields(), tgt.Schema().Fields()
+	places, out := make([]int, len(fields)), make([]record.Datum, len(fields))
+	for i, f := range fields {
+		places[i] = slices.IndexFunc(old, func(o iceberg.NestedField) bool { return o.Name == f.Name })
+		if places[i] < 0 { // a user's table may spell it differently
+			places[i] = slices.IndexFunc(old, func(o iceberg.NestedField) bool { return strings.EqualFold(o.Name, f.Name) })
+		}
+	}
+	return func(row []record.Datum) (err error) {
+		for i, f := range fields {
+			if at := places[i]; at < 0 {
+				out[i], err = writeDefault(f)
+			} else {
+				out[i], err = movedValue(old[at].Type, f.Type, row[at])
+			}
+			if err == nil && f.Required && out[i].IsNull() {
+				err = errors.New("it is required, but the value is null")
+			}
+			if err != nil {
+				return connectors.WithCode(fmt.Errorf("column %q of table %s: %w", f.Name, tgt.name, err),
+					connectors.CodeTableUnsuitable, "")
+			}
+		}
+		return write(out)
+	}
 }
 
 // movedValue returns a stored value for a column of another type.

@@ -163,7 +163,7 @@ var spec = configdef.New(
 	tables.ColumnTypesKey(checkChoice), tables.OrderKey(),
 	tables.PartitionKey("year", "month", "day", "hour", "bucket", "truncate"),
 	tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(),
-	tables.ReplaceKey(), tables.TakeOverKey(),
+	tables.ReplaceKey(), tables.TakeOverKey(), tables.SavesKey(),
 	tables.ShapeKey(tables.SoftDelete, tables.History),
 	tables.PurposeKey("arrays are lists, and numbers without a precision are decimal(38, 9)."),
 	configdef.Key{

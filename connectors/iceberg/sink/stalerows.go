@@ -9,9 +9,11 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// currentSelector is selector for the rows that the shape has not retired yet.
-func (tgt *target) currentSelector(rows follow.Stale) func([]record.Datum) bool {
-	stale, column, open := tgt.selector(rows), tables.DeletedAt, record.Null()
+// currentSelector is selector for the rows that the shape has not retired yet, and that are not kept.
+func (tgt *target) currentSelector(rows follow.Stale, kept map[digest]bool) func([]record.Datum) bool {
+	selects, identity := tgt.selector(rows), tgt.digester(tgt.identityNames())
+	stale := func(row []record.Datum) bool { return selects(row) && (len(kept) == 0 || !kept[identity(row)]) }
+	column, open := tables.DeletedAt, record.Null()
 	switch tgt.queue.shape {
 	case tables.Mirror:
 		return stale
@@ -27,11 +29,15 @@ func (tgt *target) currentSelector(rows follow.Stale) func([]record.Datum) bool 
 func (t *task) Count(
 	ctx context.Context, name string, rows follow.Stale, key []string,
 ) (found follow.Tally, err error) {
+	kept, err := t.identitiesIn(ctx, rows.Except)
+	if err != nil {
+		return found, err
+	}
 	err = t.with(ctx, name, func(tgt *target) error {
 		if err := tgt.checkShape(); err != nil {
 			return err
 		}
-		selects := tgt.currentSelector(rows)
+		selects := tgt.currentSelector(rows, kept)
 		return failure(tgt.Scan(ctx, func(row []record.Datum) error {
 			if !selects(row) {
 				return nil

@@ -217,6 +217,11 @@ const (
 
 // Put implements connectors.SinkTask. It takes either all records or none.
 func (t *task) Put(ctx context.Context, records []record.Record) error {
+	originals := records
+	records, err := t.follower.Admit(ctx, records)
+	if err != nil {
+		return renewLogin(err)
+	}
 	for {
 		again, err := t.read(ctx, records)
 		if blocked, ok := errors.AsType[*connectors.BlockedError](err); ok {
@@ -237,8 +242,8 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 	}
 	t.counts.ZeroDates += t.zeroDates
 	t.counts.Report(t.tc)
-	for i := range records {
-		l, at := placeOf(&records[i])
+	for i := range originals { // a refused record has lost its table
+		l, at := placeOf(&originals[i])
 		if last, ok := t.taken[l]; !ok || last.before(at) {
 			t.taken[l] = at
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
@@ -113,6 +114,6 @@ func TargetManaged(formatKey string, urlKeys ...string) map[string]string {
 	return with(urlKeys, map[string]string{
 		formatKey: "routes", "table.routes": "routes", tables.ShardColumn: "shard_column", tables.TableShape: "shape",
 		tables.Purpose: "for", tables.ColumnTypes: "types", tables.OrderBy: "layout", tables.PartitionBy: "layout",
-		contract.TakeOverKey: "take_over",
+		contract.TakeOverKey: "take_over", guard.SavesKey: "verify.saved_rows",
 	})
 }

@@ -78,7 +78,7 @@ type SideTables interface {
 type SideComparer interface {
 	// CountUnseen is Target.Count for the rows of a shard that the side table lacks. It reports whether
 	// the side table exists.
-	CountUnseen(ctx context.Context, s *State, src *record.Table, shard Shard, key []string) (Tally, bool, error)
+	CountUnseen(ctx context.Context, s *State, src *record.Table, rows Stale, key []string) (Tally, bool, error)
 	// MergeSide adds the rows of SideRows that the table lacks. Each row is then there as often as
 	// in the table before or in the side table, whichever is more.
 	MergeSide(ctx context.Context, s *State, src *record.Table, shard Shard) error

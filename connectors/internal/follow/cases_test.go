@@ -113,9 +113,13 @@ func (*stampSink) Flush(context.Context) error                        { return n
 func (*stampSink) Close() error                                       { return nil }
 
 func (k *stampSink) Put(ctx context.Context, records []record.Record) error {
+	records, err := k.Admit(ctx, records)
+	if err != nil || records[0].Value == nil {
+		return err
+	}
 	r := &records[0] // the cases put one at a time
 	c := r.Value.(*record.ChangeEvent)
-	c, err := k.Row(ctx, c.Table.Name, r, c)
+	c, err = k.Row(ctx, c.Table.Name, r, c)
 	if c == nil || err != nil {
 		return err
 	}
@@ -238,6 +242,9 @@ func (k *sideSink) FollowTable(
 ) (*connectors.Finding, error) {
 	k.store.commit()
 	found, err := k.Follower.FollowTable(ctx, e, sample)
+	if err == nil && isRequest(&e) {
+		return nil, k.FinishRequest(ctx)
+	}
 	if err == nil {
 		k.passed(sample)
 		k.report()
@@ -246,10 +253,19 @@ func (k *sideSink) FollowTable(
 }
 
 func (k *sideSink) Put(ctx context.Context, records []record.Record) error {
-	r := &records[0]
-	c := r.Value.(*record.ChangeEvent)
 	if err := k.Load(ctx); err != nil {
 		return err
+	}
+	records, err := k.Admit(ctx, records)
+	if err != nil {
+		return err
+	}
+	r := &records[0]
+	c, isAdmitted := r.Value.(*record.ChangeEvent)
+	if !isAdmitted {
+		k.passed(r)
+		k.report()
+		return nil
 	}
 	states := k.StatesOf(c.Table.Name)
 	s := states[max(0, slices.IndexFunc(states, func(s *State) bool { return s.Origin == k.shardOf(c) }))]
@@ -257,7 +273,7 @@ func (k *sideSink) Put(ctx context.Context, records []record.Record) error {
 		k.passed(r)
 		return nil
 	}
-	c, err := k.withShape(s, r, c)
+	c, err = k.withShape(s, r, c)
 	if err != nil {
 		return err
 	}

@@ -86,7 +86,13 @@ func (f *Follower) Load(ctx context.Context) error {
 }
 
 // Forget discards the states in memory. A transactional target calls it after a rollback.
-func (f *Follower) Forget() { f.catalog = catalog{} }
+func (f *Follower) Forget() {
+	f.catalog = catalog{}
+	f.gate.forget()
+}
+
+// ForgetTables is Forget for a rollback that has undone no state.
+func (f *Follower) ForgetTables() { f.gate.forget() }
 
 // States returns all loaded states.
 func (f *Follower) States() []*State { return f.others(nil, func(*State) bool { return true }) }
@@ -102,5 +108,8 @@ func (f *Follower) save(ctx context.Context, states ...*State) error {
 		}
 	}
 	f.routes = nil
+	if f.gate != nil {
+		f.gate.hasBreak = nil
+	}
 	return f.store.Save(ctx, states...)
 }

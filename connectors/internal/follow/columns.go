@@ -124,6 +124,11 @@ func (e definer) renameColumns(ctx context.Context) error {
 				return err
 			}
 		}
+		if err := saver(e).changeKept(ctx, func(kept string) error {
+			return e.f.target.RenameColumn(ctx, kept, m.From, m.To)
+		}); err != nil {
+			return err
+		}
 		peers := e.peers()
 		for _, o := range peers {
 			o.alias(m)
@@ -175,10 +180,17 @@ func (e definer) dropColumns(ctx context.Context) error {
 		}
 	}
 	for _, name := range names {
-		if e.has(name) && !e.peerHas(name) {
-			if err := e.dropColumn(ctx, name); err != nil {
+		if !e.has(name) || e.peerHas(name) {
+			continue
+		}
+		// A step removes the columns of Todo.Purge, so their values must not be saved.
+		if !slices.Contains(s.Todo.Purge, name) {
+			if mayDrop, err := saver(e).beforeLoss(ctx, s); !mayDrop || err != nil {
 				return err
 			}
+		}
+		if err := e.dropColumn(ctx, name); err != nil {
+			return err
 		}
 	}
 	s.Todo.Drop = nil

@@ -88,7 +88,11 @@ func (e converter) agreedColumns() (indexes []int) {
 // apply sets the rows aside first if the conversion would lose past rows, which no reload brings back.
 func (e converter) apply(ctx context.Context, change Conversion) error {
 	f, shared := e.f, len(e.peers()) > 0
-	irreplaceable := e.isIrreplaceable() || e.isGuarded(e.s)
+	if err := saver(e).convertKept(ctx, change); err != nil {
+		return err
+	}
+	isUnsaved := saver(e).isAutomatic() && !e.saved[e.s.Key] && !saver(e).mayGoAhead()
+	irreplaceable := e.isIrreplaceable() || e.isGuarded(e.s) || isUnsaved
 	// A merged table cannot be without its key until one shard's reload has ended.
 	change.Lossless = e.copy.HasRows && !e.s.Todo.Reset &&
 		(f.Shape != tables.Mirror || irreplaceable || shared && change.Rekey && f.sides != nil)

@@ -24,6 +24,14 @@
 // instead. Readers never miss a row, an abandoned reload removes nothing, and no partition waits for
 // another. A load into an empty table needs neither, if the topic has one partition.
 //
+// # The gate
+//
+// In a pipeline, each batch passes Follower.Admit, and each event the saver. Unless an unbroken log
+// or the plan of an edit has ordered a change, they first copy the former rows to a table
+// NAME__saved_HASH. Rows that turn out equal leave that table again. If saving fails, the former
+// rows stay in the copy, and a finding asks the user. The keys in a table NAME__kept_HASH are those
+// of the rows that a user has kept or put back. Only the log changes such rows.
+//
 // # The guard
 //
 // A limited event comes from work that neither the source's log nor a user has asked for. Its reload

@@ -27,6 +27,10 @@ type event struct {
 	copy   Copy
 	// created is true if the event has created the target.
 	created bool
+	// saved has the keys of the states whose rows the event has saved.
+	saved map[string]bool
+	// kept is the result of saver.keptTable at the end of a reload.
+	kept string
 }
 
 type step = func(context.Context) error
@@ -47,7 +51,7 @@ func (f *Follower) newEvent(te connectors.TableEvent, sample *record.Record) *ev
 	} else {
 		f.put(s)
 	}
-	e := &event{TableEvent: te, f: f, s: s, sample: sample, timeUS: 1000 * sample.TimestampMS}
+	e := &event{TableEvent: te, f: f, s: s, sample: sample, timeUS: 1000 * sample.TimestampMS, saved: map[string]bool{}}
 	if c, ok := sample.Value.(*record.ChangeEvent); ok && c.Source.TimeMS > 0 {
 		e.timeUS = max(1000*c.Source.TimeMS, c.Source.TimeUS) // it is the same in all partitions
 	}
@@ -74,8 +78,9 @@ func (e *event) apply(ctx context.Context) error {
 	if e.Kind != connectors.TableDropped {
 		reloads := reloader{e}
 		steps = []step{
-			e.locate, e.begin, placer{e}.place, e.define, placer{e}.moveRows, sharder{e}.retireDropped,
-			guardian{e}.judgeShortfall, guardian{e}.update, reloads.beginWithSide, reloads.end, e.findOwner, e.noteTypes,
+			e.locate, e.begin, placer{e}.place, saver{e}.begin, e.define, placer{e}.moveRows, sharder{e}.retireDropped,
+			guardian{e}.judgeShortfall, guardian{e}.update, reloads.beginWithSide, reloads.end, saver{e}.end, e.findOwner,
+			e.noteTypes,
 		}
 	}
 	if err := runSteps(ctx, steps...); err != nil {
@@ -264,6 +269,9 @@ func (e *event) sweep(ctx context.Context, of *State, stamp int64) error {
 			return err
 		}
 	}
+	if mayRemove, err := (saver{e}).beforeLoss(ctx, of); !mayRemove || err != nil {
+		return err
+	}
 	rows := e.stale(of, stamp)
 	return e.change(ctx, "remove stale rows of table "+of.Target, func() error {
 		return e.f.target.Sweep(ctx, of.Target, rows)
@@ -272,5 +280,5 @@ func (e *event) sweep(ctx context.Context, of *State, stamp int64) error {
 
 func (e *event) stale(of *State, stamp int64) Stale {
 	e.s.SweptUS = cmp.Or(e.timeUS, 1000*e.s.AppliedMS)
-	return Stale{Shard: e.shardOf(of), Stamp: stamp, TimeUS: e.s.SweptUS}
+	return Stale{Shard: e.shardOf(of), Stamp: stamp, TimeUS: e.s.SweptUS, Except: e.kept}
 }

@@ -32,6 +32,10 @@ type Follower struct {
 	nextKeys map[string][]string
 	marks    marks
 	owners   ownership
+	// gate is nil outside a pipeline.
+	gate *gate
+	// committed has the steps of FinishRequest.
+	committed []step
 }
 
 // New returns the follower of a task.
@@ -44,6 +48,7 @@ func New(tc connectors.TaskContext, target Target, o Options) *Follower {
 	if f.sides, _ = target.(SideTables); o.Store == nil {
 		f.store = &noteStore{notes: tc.Notes, logger: tc.Logger, required: f.Truncate || f.Drop || f.Rename || f.Retype}
 	}
+	f.gate = newGate(f)
 	if o.Rounder != nil {
 		o.Rounder.Sources = f.sourcesOf
 	}
@@ -74,6 +79,9 @@ func (f *Follower) FollowTable(
 	}
 	if err := f.Load(ctx); err != nil {
 		return nil, err
+	}
+	if isRequest(&te) {
+		return nil, f.serveRequest(ctx, te.Request)
 	}
 	if err := f.forgetTableMarks(ctx); err != nil {
 		return nil, err
@@ -114,6 +122,9 @@ func (f *Follower) FollowTable(
 // TargetOf returns the table that holds the rows of an event's table. It is empty if the states in
 // memory have none.
 func (f *Follower) TargetOf(e *connectors.TableEvent, sample *record.Record) string {
+	if isRequest(e) {
+		return ""
+	}
 	if s := f.states[f.store.Identify(e, partitionOf(sample)).Key]; s != nil {
 		return s.Target
 	}

@@ -31,16 +31,18 @@ type Guard struct {
 	// Pending is the backup for the running reload of such a table, and has PendingRows.
 	Pending     string `json:"pending,omitempty"`
 	PendingRows int64  `json:"pending_rows,omitempty"`
+	// Unsaved says why the gate could not save rows, and so has refused automatic changes.
+	Unsaved string `json:"unsaved,omitempty"`
 }
 
 // asks reports whether the copy waits for a user's decision.
-func (g Guard) asks() bool { return g.Spared > 0 && !g.Kept }
+func (g Guard) asks() bool { return (g.Spared > 0 || g.Unsaved != "") && !g.Kept }
 
 // spares reports whether the stale rows of a reload must stay. Once rows are spared, only a limited
 // reload that finds most of them again may remove the rest.
 func (g Guard) spares(stale int64, removal connectors.Removal) bool {
 	unrelated := g.Spared > 0 && removal != connectors.RemoveFew
-	return stale > 0 && (g.Kept || unrelated || guard.DeletesMuch(stale, g.Had))
+	return stale > 0 && (g.Kept || g.Unsaved != "" || unrelated || guard.DeletesMuch(stale, g.Had))
 }
 
 // guardian applies a copy's Guard to an event.
@@ -118,11 +120,11 @@ func (e guardian) spareStale(ctx context.Context, stamp int64) (spared bool, err
 		return false, nil
 	}
 	var stale Tally
-	counted := true
+	counted, rows := true, Stale{Shard: e.shard(), Stamp: stamp, Except: e.kept}
 	if sides, ok := e.f.target.(SideComparer); ok && s.Ended.Side != "" {
-		stale, counted, err = sides.CountUnseen(ctx, s, s.Aliased(e.row.Table), e.shard(), e.keyColumns())
+		stale, counted, err = sides.CountUnseen(ctx, s, s.Aliased(e.row.Table), rows, e.keyColumns())
 	} else {
-		stale, err = e.f.target.Count(ctx, s.Target, Stale{Shard: e.shard(), Stamp: stamp}, e.keyColumns())
+		stale, err = e.f.target.Count(ctx, s.Target, rows, e.keyColumns())
 	}
 	if err != nil {
 		return false, fmt.Errorf("cannot count the stale rows of table %s: %w", s.Target, err)
@@ -232,6 +234,10 @@ func (s *State) Question() []connectors.Finding {
 	if g.Estimated {
 		message = fmt.Sprintf("A delivery of table %s lacks up to %d of the %d rows of its copy %s",
 			s.Name, g.Spared, max(g.Had, g.Spared), s.Target)
+	}
+	if g.Unsaved != "" {
+		message = fmt.Sprintf("Millrace must replace rows or values of table %s in its copy %s, and cannot save them "+
+			"first: %s", s.Name, s.Target, g.Unsaved)
 	}
 	if g.Examples != "" {
 		message += " (example keys: " + g.Examples + ")"

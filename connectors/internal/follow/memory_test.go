@@ -216,7 +216,8 @@ func (m *memoryTarget) stale(table string, rows Stale) []memoryRow {
 	return slices.DeleteFunc(slices.Clone(m.Tables[table].Rows), func(r memoryRow) bool {
 		past := r[tables.DeletedAt] != "" || m.shape == tables.History && r.number(tables.ValidTo) != tables.EndOfTime
 		stamped := rows.Stamp > 0 && r.number(StampColumn) >= rows.Stamp
-		return past || stamped || !r.in(rows.Shard)
+		isKept := rows.Except != "" && m.Tables[rows.Except].find(r) >= 0
+		return past || stamped || isKept || !r.in(rows.Shard)
 	})
 }
 
@@ -286,9 +287,9 @@ func (sideTarget) ConvertSide(context.Context, *State, Conversion) (bool, error)
 func (m sideTarget) DropSide(ctx context.Context, s *State) error { return m.DropTable(ctx, s.Key) }
 
 // compare returns the rows that only the table has, and those that only the side table has.
-func (m sideTarget) compare(s *State, shard Shard) (unseen, added []memoryRow) {
+func (m sideTarget) compare(s *State, rows Stale) (unseen, added []memoryRow) {
 	side := m.Tables[s.Key].clone(Shard{})
-	unseen = slices.DeleteFunc(m.stale(s.Target, Stale{Shard: shard}), side.remove)
+	unseen = slices.DeleteFunc(m.stale(s.Target, Stale{Shard: rows.Shard, Except: rows.Except}), side.remove)
 	return unseen, side.Rows
 }
 
@@ -300,23 +301,23 @@ func (m sideTarget) ApplySide(ctx context.Context, s *State, src *record.Table, 
 		m.retire(s.Target, m.stale(s.Target, rows), rows.TimeUS)
 		return true, m.MergeSide(ctx, s, src, rows.Shard)
 	}
-	unseen, _ := m.compare(s, rows.Shard)
+	unseen, _ := m.compare(s, rows)
 	m.retire(s.Target, unseen, rows.TimeUS)
 	return true, nil
 }
 
 func (m sideTarget) CountUnseen(
-	_ context.Context, s *State, _ *record.Table, shard Shard, key []string,
+	_ context.Context, s *State, _ *record.Table, rows Stale, key []string,
 ) (Tally, bool, error) {
 	if m.Tables[s.Key] == nil {
 		return Tally{}, false, nil
 	}
-	unseen, _ := m.compare(s, shard)
+	unseen, _ := m.compare(s, rows)
 	return tallyOf(unseen, key), true, nil
 }
 
 func (m sideTarget) MergeSide(_ context.Context, s *State, _ *record.Table, shard Shard) error {
-	_, added := m.compare(s, shard)
+	_, added := m.compare(s, Stale{Shard: shard})
 	m.Tables[s.Target].Rows = append(m.Tables[s.Target].Rows, added...)
 	return nil
 }

@@ -35,8 +35,9 @@ type Options struct {
 	Installed bool
 	// KeepsTables limits drop.enabled to columns.
 	KeepsTables bool
-	// AsideName replaces tables.AsideName for targets whose names have quoted parts, unless it is nil.
-	AsideName func(table, id string) string
+	// WithName changes a table's own name, and leaves its schema alone. It may be nil unless the target's
+	// names have quoted parts.
+	WithName func(table string, change func(name string) string) string
 	// Store is set by a target that commits the states with its rows and offsets. Other targets
 	// leave it nil, and get the connector's notes.
 	Store Store

@@ -39,10 +39,6 @@ func (m *ownedTarget) WriteOwners(_ context.Context, owners map[string]guard.Own
 	return nil
 }
 
-func (m *ownedTarget) HasTable(_ context.Context, table string) (bool, error) {
-	return m.Tables[table] != nil, nil
-}
-
 // contender is a pipeline's sink. Its methods report whether the owner's record has admitted it.
 type contender struct {
 	*Follower

@@ -138,6 +138,11 @@ func (e placer) move(ctx context.Context) error {
 		if !e.copy.Exists { // an earlier attempt has renamed it
 			return nil
 		}
+		if err := saver(e).changeKept(ctx, func(kept string) error {
+			return f.target.RenameTable(ctx, kept, f.keptName(e.table))
+		}); err != nil {
+			return err
+		}
 		return e.renameTable(ctx, s.Target, e.table)
 	}
 	e.noteUnfilled()
@@ -231,6 +236,12 @@ func (e placer) dropTable(ctx context.Context) error {
 		drops = drops && !e.copy.HasRows // they are past rows, or those of another connector
 	}
 	if drops {
+		if mayDrop, err := saver(e).beforeLoss(ctx, s); !mayDrop || err != nil {
+			return err
+		}
+		if err := saver(e).changeKept(ctx, func(kept string) error { return f.target.DropTable(ctx, kept) }); err != nil {
+			return err
+		}
 		err := e.change(ctx, "drop table "+s.Target, func() error { return f.target.DropTable(ctx, s.Target) })
 		if err != nil {
 			return err
@@ -245,9 +256,5 @@ func (e placer) dropTable(ctx context.Context) error {
 // asideName returns the name under which the event keeps rows of a state. It is the same in each attempt.
 func (e *event) asideName(table string, of *State) string {
 	id := fmt.Sprint(of.Key, e.sample.Offset, e.timeUS)
-	if e.f.AsideName != nil {
-		return e.f.AsideName(table, id)
-	}
-	dot := strings.LastIndexByte(table, '.') + 1 // a namespace stays whole
-	return table[:dot] + tables.AsideName(table[dot:], id)
+	return e.f.rename(table, func(name string) string { return tables.AsideName(name, id) })
 }

@@ -77,7 +77,7 @@ func (e reloader) startLoad(ctx context.Context) (err error) {
 			s.Differ("a reload has repeated its rows, and " + keeps)
 		}
 		return nil
-	case startsEmpty && e.Stream && !e.isLimited():
+	case startsEmpty && e.Stream && !e.isLimited() && !s.Continuity.Withholds:
 		// A truncation needs no side table, whose DDL may commit the transaction.
 		r, err = Reload{ID: e.Reload}, e.sweep(ctx, s, 0)
 	case keyless:
@@ -208,7 +208,7 @@ func (e reloader) end(ctx context.Context) error {
 	return cmp.Or(e.f.sides.DropSide(ctx, s), err)
 }
 
-func (e reloader) removeStale(ctx context.Context, all []*State) error {
+func (e reloader) removeStale(ctx context.Context, all []*State) (err error) {
 	s := e.s
 	stamp := slices.MinFunc(all, func(a, b *State) int { return cmp.Compare(a.Ended.Stamp, b.Ended.Stamp) }).Ended.Stamp
 	if stamp == 0 { // a partition has reported why
@@ -224,6 +224,9 @@ func (e reloader) removeStale(ctx context.Context, all []*State) error {
 	case s.Ended.Keeps != "":
 		return nil
 	}
+	if e.kept, err = saver(e).keptTable(ctx); err != nil {
+		return err
+	}
 	if spared, err := guardian(e).spareReloaded(ctx, stamp); spared || err != nil {
 		return err
 	}
@@ -235,6 +238,9 @@ func (e reloader) removeStale(ctx context.Context, all []*State) error {
 
 func (e reloader) applySide(ctx context.Context) error {
 	s, src, found := e.s, e.s.Aliased(e.row.Table), false
+	if mayRemove, err := saver(e).beforeLoss(ctx, s); !mayRemove || err != nil {
+		return err
+	}
 	rows := e.stale(s, 0)
 	err := e.change(ctx, "remove stale rows of table "+e.table, func() (err error) {
 		found, err = e.f.sides.ApplySide(ctx, s, src, rows)

@@ -49,8 +49,7 @@ func (f *Follower) Row(
 			f.routes[routeKey{partitionOf(r), route{Target: table}}],
 		)
 	}
-	old := s != nil && r.Offset < s.Next && !s.Mixed && r.TimestampMS <= s.AppliedMS+skewMS && !f.rewound(s)
-	if old && (!renamed || f.shardOf(c) == s.Origin || f.ownsTopic(s, r.Topic)) {
+	if f.precedesEvent(s, r) && (!renamed || f.shardOf(c) == s.Origin || f.ownsTopic(s, r.Topic)) {
 		return nil, nil // the row was written before the table's last event
 	}
 	if s != nil && s.Skips(c) {
@@ -61,6 +60,11 @@ func (f *Follower) Row(
 		return c, tables.OfTable(table, err)
 	}
 	return s.rewrite(c), nil
+}
+
+// precedesEvent reports whether a record comes again, and lies before the last event of a state. s may be nil.
+func (f *Follower) precedesEvent(s *State, r *record.Record) bool {
+	return s != nil && r.Offset < s.Next && !s.Mixed && r.TimestampMS <= s.AppliedMS+skewMS && !f.rewound(s)
 }
 
 // isPlainLoad reports whether a mirror loads, and Row passes its rows from an offset on unchanged.

@@ -81,10 +81,14 @@ func (e sharder) copyColumns(ctx context.Context) error {
 // without transactions replace whole rows, so there the values go with the next change of a row.
 func (e sharder) emptyColumns(ctx context.Context) error {
 	for _, name := range e.s.Todo.Empty {
-		if e.has(name) && e.f.transactional() {
-			if err := e.emptyColumn(ctx, name); err != nil {
-				return err
-			}
+		if !e.has(name) || !e.f.transactional() {
+			continue
+		}
+		if mayEmpty, err := saver(e).beforeLoss(ctx, e.s); !mayEmpty || err != nil {
+			return err
+		}
+		if err := e.emptyColumn(ctx, name); err != nil {
+			return err
 		}
 	}
 	e.s.Todo.Empty = nil

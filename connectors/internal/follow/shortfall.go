@@ -42,6 +42,9 @@ func (e guardian) judgeShortfall(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if of := e.Shortfall.Of; of > 0 { // a function may make several rows of each
+		lost = max(lost, lost*rows/of)
+	}
 	e.s.Guard = e.s.Guard.withShortfall(lost, rows)
 	return nil
 }

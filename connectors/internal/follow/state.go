@@ -61,7 +61,8 @@ type State struct {
 	// SweptUS is the time of the last sweep.
 	SweptUS int64 `json:"swept_us,omitempty"`
 	// Guard protects rows that the source may have lost.
-	Guard Guard `json:"guard,omitzero"`
+	Guard      Guard      `json:"guard,omitzero"`
+	Continuity Continuity `json:"continuity,omitzero"`
 	// Flaw says why the copy is wrong until its next reload. Heals is true if the running reload began after the cause.
 	Flaw  *connectors.Finding `json:"flaw,omitempty"`
 	Heals bool                `json:"heals,omitempty"`

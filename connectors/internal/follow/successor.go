@@ -124,6 +124,11 @@ func (e successor) takeOver(ctx context.Context, old *State, table Copy, aside s
 		if err := e.copyRows(ctx, e.table, aside, Shard{}); err != nil {
 			return "", err
 		}
+		if !moves && old.Naming.YieldTo == "" && table.HasRows {
+			if err := saver(e).noteAside(ctx, old, aside); err != nil {
+				return "", err
+			}
+		}
 	}
 	from := ""
 	if moves {

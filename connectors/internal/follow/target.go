@@ -117,4 +117,6 @@ type Stale struct {
 	Stamp int64
 	// TimeUS is when the rows have ended, for shapes that keep them.
 	TimeUS int64
+	// Except names a table of an Archive whose keys are not stale, unless it is empty.
+	Except string
 }

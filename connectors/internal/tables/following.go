@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
@@ -75,6 +76,15 @@ func TakeOverKey() configdef.Key {
 		Name: contract.TakeOverKey, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Schema",
 		Doc: "Tokens of the tables that the sink may take from another pipeline or from an application. A pipeline " +
 			"sets it from take_over.",
+	}
+}
+
+// SavesKey declares guard.SavesKey.
+func SavesKey() configdef.Key {
+	return configdef.Key{
+		Name: guard.SavesKey, Type: configdef.Boolean, Default: "true", Importance: configdef.Low, Group: "Schema",
+		Doc: "Whether a pipeline's sink saves the rows that automatic work replaces. Otherwise it asks first. A " +
+			"pipeline sets it from verify.saved_rows.",
 	}
 }
 

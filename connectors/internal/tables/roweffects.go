@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
@@ -11,7 +12,7 @@ import (
 var RowEffects = configdef.RowEffects{
 	Change: []string{keyRoutes, TableShape, ShardColumn},
 	// Without Merge and KeylessEnabled a sink refuses a table, and continues when they are set.
-	Stay: []string{DropEnabled, ReplaceEnabled, Merge, KeylessEnabled},
+	Stay: []string{DropEnabled, ReplaceEnabled, Merge, KeylessEnabled, guard.SavesKey},
 	Unless: map[string]configdef.Harmless{
 		Evolution: configdef.From("evolve", "basic", "exception", "none"), // the others leave out columns
 		Rounding:  func(before, after string) bool { return before == "false" || after != "false" },

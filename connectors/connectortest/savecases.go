@@ -1,0 +1,249 @@
+package connectortest
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/verify/contract"
+)
+
+// The cases in this file check that automatic work saves the rows that it replaces, and that a user
+// can put them back. Their sinks belong to a pipeline.
+
+var byLog = guard.Mark{By: guard.ByLog}
+
+func ordered(e *connectors.TableEvent) { e.Ordered = true }
+
+// createInPipeline creates table t. Its later rows come from an unbroken log.
+func (r *eventRun) createInPipeline(columns string, rows ...[]any) *sourceTable {
+	r.t.Helper()
+	r.config[contract.PipelineKey] = "p"
+	t := r.declare("t", columns)
+	t.mark, t.order = ordered, guard.Mark{By: guard.ByOrderedReload}.String()
+	t.load(rows...)
+	t.order = byLog.String()
+	return t
+}
+
+// by runs a step whose rows get a mark.
+func (s *sourceTable) by(mark guard.Mark, step func()) {
+	s.r.t.Helper()
+	s.order = mark.String()
+	step()
+	s.order = byLog.String()
+}
+
+// reloadAutomatically is a reload that only Millrace has ordered.
+func (s *sourceTable) reloadAutomatically(mark func(*connectors.TableEvent), rows ...[]any) {
+	s.r.t.Helper()
+	s.mark = mark
+	s.begin()
+	s.by(guard.Mark{Incident: strings.ReplaceAll(s.reload, " ", "_")}, func() {
+		for _, values := range rows {
+			s.change(record.OpRead, values)
+		}
+	})
+	s.end()
+	s.mark = ordered
+}
+
+// request passes a request between two messages. The worker has committed the earlier ones.
+func (r *eventRun) request(request guard.Request) {
+	r.t.Helper()
+	r.settle()
+	text, err := json.Marshal(request)
+	r.must(err)
+	event := connectors.TableEvent{Kind: connectors.SavedRowsRequest, Request: string(text), Stream: true}
+	r.offset++ // the marker of a Kafka transaction
+	sample := &record.Record{Topic: r.connector, Offset: r.offset + 1}
+	_, err = r.task.(connectors.TableFollower).FollowTable(r.t.Context(), event, sample)
+	r.must(err)
+	r.log = nil
+}
+
+// saved counts the saved rows, and returns their tables, oldest first.
+func (r *eventRun) saved() (all []guard.SavedTable) {
+	r.t.Helper()
+	r.request(guard.Request{Count: true})
+	for name, value := range r.notes.memoryNotes {
+		if table, ok := guard.ReadSavedNote(name, value); ok {
+			all = append(all, table)
+		}
+	}
+	slices.SortFunc(all, func(a, b guard.SavedTable) int { return cmp.Compare(a.BeganUnixMS, b.BeganUnixMS) })
+	return all
+}
+
+// expectSaved checks that one table has saved rows, with these values in a column.
+func (r *eventRun) expectSaved(column string, want ...string) guard.SavedTable {
+	r.t.Helper()
+	all := r.saved()
+	if len(all) != 1 || all[0].Rows != int64(len(want)) || all[0].Uncounted {
+		r.t.Fatalf("the saved tables are %+v, want one with %d rows", all, len(want))
+	}
+	r.expect(all[0].Name[strings.Index(all[0].Name, r.prefix)+len(r.prefix):], column, want...)
+	return all[0]
+}
+
+func (r *eventRun) expectNothingSaved() {
+	r.t.Helper()
+	if all := r.saved(); len(all) > 0 {
+		r.t.Fatalf("the saved tables are %+v, want none", all)
+	}
+}
+
+func (r *eventRun) undo(table guard.SavedTable) {
+	r.t.Helper()
+	r.request(guard.Request{Undo: []guard.SavedTable{table}})
+}
+
+func savesRepairCase(r *eventRun) {
+	t := r.createInPipeline(twoColumns, cells(1, 10), cells(2, 20), cells(3, 30), cells(4, 40))
+	t.put(4, 41)
+	r.expectNothingSaved()
+	repair := func() {
+		t.by(guard.Mark{Incident: "repair"}, func() {
+			t.put(1, 11)
+			t.put(1, 12)
+			t.remove(2)
+			t.put(3, 30)
+			t.put(5, 50)
+		})
+	}
+	repair()
+	r.expect("t", "val", "12", "30", "41", "50")
+	saved := r.expectSaved("val", "10", "20")
+	r.undo(saved)
+	r.undo(saved)
+	r.expect("t", "val", "10", "20", "30", "41", "50")
+	repair()
+	r.expect("t", "val", "10", "20", "30", "41", "50")
+	t.put(1, 13) // the log still changes a kept row
+	r.expect("t", "val", "13", "20", "30", "41", "50")
+	r.request(guard.Request{Discard: []string{saved.Name}})
+	r.expectNothingSaved()
+	r.expectColumns(saved.Name[strings.Index(saved.Name, r.prefix)+len(r.prefix):])
+}
+
+func savesReloadCase(r *eventRun) {
+	t := r.createInPipeline(twoColumns, cells(1, 10), cells(2, 20), cells(3, nil))
+	t.reloadAutomatically(limited, cells(1, 10), cells(2, 20), cells(3, nil))
+	r.expectNothingSaved()
+	t.reloadAutomatically(limited, cells(1, 11), cells(3, nil), cells(4, 40))
+	r.expect("t", "val", "11", "NULL", "40")
+	r.undo(r.expectSaved("val", "10", "20"))
+	t.reloadAutomatically(limited, cells(1, 11), cells(3, 31), cells(4, 40))
+	r.expect("t", "val", "10", "20", "31", "40")
+	t.reloadAutomatically(confirmed, cells(1, 11)) // a user's reload ends the keeping
+	r.expect("t", "val", "11")
+}
+
+// savesBrokenLogCase has an application that reuses keys while a question is open.
+func savesBrokenLogCase(r *eventRun) {
+	t := r.createInPipeline(twoColumns, cells(1, 10), cells(2, 20), cells(3, 30))
+	t.by(guard.Mark{By: guard.ByLog, Incident: "gap"}, func() { t.put(1, 11) })
+	r.request(guard.Request{Discard: []string{r.expectSaved("val", "10").Name}})
+	t.reloadAutomatically(limited)
+	r.expectQuestion("3 of the 3 rows")
+	r.expectNothingSaved()
+	t.put(2, 21)
+	t.remove(3)
+	r.request(guard.Request{Discard: []string{r.expectSaved("val", "20", "30").Name}})
+	t.reloadAutomatically(confirmed, cells(1, 11), cells(2, 21))
+	r.expectNothingSaved()
+	t.put(2, 22)
+	r.expectNothingSaved()
+}
+
+func savesColumnCase(r *eventRun) {
+	r.config["drop.enabled"] = "true"
+	t := r.createInPipeline(twoColumns+"; 3 more int; 4 last int", cells(1, 10, 100, 1000))
+	t.alter(twoColumns + "; 3 more int")
+	r.expectNothingSaved()
+	t.mark = func(e *connectors.TableEvent) { e.Gap = "gap" }
+	t.alter(twoColumns)
+	r.expectColumns("t", "id", "val")
+	r.expectSaved("more", "100")
+}
+
+func savesShardCase(r *eventRun) {
+	a, _ := r.createShards("2 val int", cells(1, 1), cells(1, 2))
+	r.settle()
+	r.stop()
+	r.log, r.config[contract.PipelineKey] = nil, "p"
+	a.reloadAutomatically(confirmed, cells(2, 3))
+	r.expect("t", "val", "2", "3")
+	r.undo(r.expectSaved("val", "1"))
+	r.expect("t", "val", "1", "2", "3")
+}
+
+func savesKeylessCase(r *eventRun) {
+	if !r.Keyless {
+		r.t.Skip("the sink needs a key")
+	}
+	r.config["keyless.enabled"] = "true"
+	t := r.createInPipeline("1 note text; 2 val int", cells("a", 1), cells("a", 1), cells(nil, 2), cells("c", 3))
+	t.reloadAutomatically(confirmed, cells("a", 1), cells("c", 3))
+	saved := r.expectSaved("val", "1", "1", "2")
+	r.undo(saved)
+	r.undo(saved)
+	r.expect("t", "val", "1", "1", "2", "3")
+}
+
+func savesSoftDeleteCase(r *eventRun) {
+	if reason := r.Skip["soft_delete"]; reason != "" {
+		r.t.Skip(reason)
+	}
+	r.config["table.shape"] = "soft-delete"
+	t := r.createInPipeline(twoColumns, cells(1, 10), cells(2, 20))
+	t.by(guard.Mark{Incident: "repair"}, func() {
+		t.put(1, 11)
+		t.remove(2)
+	})
+	r.undo(r.expectSaved("val", "10", "20"))
+	r.expect("t", "val", "10", "20")
+	r.expect("t", "_millrace_deleted_at", "NULL", "NULL")
+}
+
+// savesNothingCase has a pipeline whose saving is switched off.
+func savesNothingCase(r *eventRun) {
+	r.config[guard.SavesKey] = "false"
+	t := r.createInPipeline(twoColumns, cells(1, 10), cells(2, 20), cells(3, 30))
+	t.by(guard.Mark{Incident: "repair"}, func() {
+		t.put(1, 11)
+		t.put(4, 40)
+	})
+	r.expect("t", "val", "10", "20", "30", "40")
+	r.expectQuestion("cannot save them")
+	t.reloadAutomatically(limited, cells(1, 11), cells(3, 30), cells(4, 40), cells(5, 50))
+	r.expect("t", "val", "10", "20", "30", "40", "50")
+	r.expectQuestion("cannot save them")
+	t.reloadAutomatically(confirmed, cells(1, 11))
+	r.expect("t", "val", "11")
+	r.expectNothingSaved()
+}
+
+// keepsKeysCase keeps two rows, which then outlast a migration, and hide no other difference.
+func keepsKeysCase(r *eventRun) {
+	t := r.createInPipeline(twoColumns, cells(1, 10), cells(2, 20), cells(3, 30), cells(4, 40))
+	t.by(guard.Mark{By: guard.ByKeep}, func() {
+		t.put(1, 11)
+		t.remove(2)
+		t.put(5, 50)
+	})
+	r.expect("t", "val", "10", "20", "30", "40", "50")
+	t.alter("1 number* bigint; 2 val bigint")
+	t.by(guard.Mark{By: guard.ByOrderedReload}, func() { t.load(cells(1, 11), cells(3, 31), cells(5, 50)) })
+	r.expect("t", "val", "10", "20", "31", "50")
+	t.remove(1)
+	t.by(guard.Mark{Incident: "repair"}, func() { t.put(1, 12) }) // the kept row is gone
+	r.expect("t", "val", "12", "20", "31", "50")
+	r.request(guard.Request{Release: []string{"shop." + r.prefix + "t"}})
+	t.by(guard.Mark{Incident: "repair"}, func() { t.remove(2) })
+	r.expectSaved("val", "20")
+}

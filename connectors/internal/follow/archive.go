@@ -1,0 +1,54 @@
+package follow
+
+import (
+	"context"
+
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// Archive is a target that can save the rows of a copy in other tables. Such a table has the
+// copy's columns and key. Columns are matched by name, and those that one table lacks are left out.
+// Each method can be repeated, and sees all rows that the sink has flushed or staged.
+type Archive interface {
+	// HasTable is that of Ledger.
+	HasTable(ctx context.Context, table string) (bool, error)
+	// HasKeys reports for each key of a copy whether a table has a row with it. That table is the
+	// copy, or has rows of it. A missing table has none.
+	HasKeys(ctx context.Context, copyName string, keys Keys, table string) ([]bool, error)
+	// SaveKeys copies the rows with some keys to another table, which it creates if necessary. A row
+	// that this table already has for a key stays.
+	SaveKeys(ctx context.Context, from string, keys Keys, to Destination) error
+	// SaveAll is SaveKeys for all rows of a shard.
+	SaveAll(ctx context.Context, from string, shard Shard, to Destination) error
+	// DropEqual removes those rows from a saved table that the copy has with the same values.
+	DropEqual(ctx context.Context, saved, copyName string) error
+	// Restore writes all rows of a saved table to the copy, in place of the rows with their keys.
+	// Records from the offset of the present event on replace them.
+	Restore(ctx context.Context, saved, copyName string) error
+}
+
+// Destination is a table that gets rows of a copy.
+type Destination struct {
+	Table string
+	// KeysOnly means that the table needs no other columns than those of the key.
+	KeysOnly bool
+}
+
+// Keys names rows of a copy. The same key may be there more than once.
+type Keys struct {
+	// Table is that of a change as Target.Locate returns it. It has a key.
+	Table *record.Table
+	// Rows are rows of Table, of which only the key counts.
+	Rows []record.Row
+}
+
+// only returns the keys that a result of HasKeys has found.
+func (k Keys) only(found []bool) Keys {
+	some := Keys{Table: k.Table}
+	for i, row := range k.Rows {
+		if found[i] {
+			some.Rows = append(some.Rows, row)
+		}
+	}
+	return some
+}

@@ -1,0 +1,175 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/tables"
+)
+
+// saver is the gate's part in a table event. A reload can change any row, so it saves the whole copy
+// first. The rows that are still equal afterwards leave the saved table again.
+type saver struct{ *event }
+
+// isActive reports whether the event's copy is behind the gate.
+func (e saver) isActive() bool { return e.f.gate != nil && e.Stream }
+
+// incident returns the incident of the event, which is that of the rows of its reload.
+func (e saver) incident() string {
+	return cmp.Or(e.Gap, strings.ReplaceAll(e.Reload, " ", "_"), e.s.brokenBy(), "event "+e.asideName("", e.s))
+}
+
+// isAutomatic reports whether the event must save what it replaces.
+func (e saver) isAutomatic() bool { return e.isActive() && (!e.Ordered || e.s.brokenBy() != "") }
+
+// mayGoAhead reports whether somebody has asked for the event, so that it needs no question if rows
+// cannot be saved.
+func (e saver) mayGoAhead() bool {
+	removal, byUser := e.removal()
+	isDoubtful := e.Gap != "" || e.Doubted || e.s.brokenBy() != ""
+	return removal == connectors.RemoveAll && (byUser || !isDoubtful)
+}
+
+// saveAll saves all rows of a state's shard. It reports whether the event may replace them.
+func (e saver) saveAll(ctx context.Context, of *State) (mayReplace bool, err error) {
+	if !e.copy.HasRows || e.saved[of.Key] {
+		return true, nil
+	}
+	g := e.f.gate
+	err = g.saved.add(ctx, savedFor{of.Target, of.Name, e.incident()}, func(to Destination) error {
+		return g.archive.SaveAll(ctx, of.Target, e.shardOf(of), to)
+	})
+	obstacle, isUnsaved := errors.AsType[unsavedError](err)
+	switch {
+	case !isUnsaved:
+		e.saved[of.Key] = err == nil
+		return true, err
+	case e.mayGoAhead():
+		return true, nil
+	}
+	e.s.Guard.Unsaved = obstacle.Error()
+	return false, nil
+}
+
+// beforeLoss precedes a step that removes rows or values of a state's shard. It reports whether the
+// step may run.
+func (e saver) beforeLoss(ctx context.Context, of *State) (bool, error) {
+	isCovered := of == e.s && e.Kind == connectors.TableReloadEnded && e.s.Continuity.Covered != ""
+	if !e.isAutomatic() || isCovered {
+		return true, nil
+	}
+	return e.saveAll(ctx, of)
+}
+
+// begin saves the copy before a reload, and before the event changes its columns.
+func (e saver) begin(ctx context.Context) error {
+	s := e.s
+	if !e.isActive() {
+		return nil
+	}
+	if e.Doubted && e.copy.HasRows {
+		s.Continuity.Break = cmp.Or(s.Continuity.Break, e.incident())
+	}
+	if e.Kind != connectors.TableReloadBegun {
+		return nil
+	}
+	s.Continuity.Covered, s.Continuity.Withholds, s.Guard.Unsaved = "", false, ""
+	isAutomatic := e.isAutomatic()
+	// A history keeps its former versions, and an earlier step has set aside the rows that it clears.
+	if isAutomatic && e.f.Shape != tables.History && !s.Todo.Clear {
+		mayReplace, err := e.saveAll(ctx, s)
+		if err != nil || !mayReplace {
+			s.Continuity.Withholds = true
+			return err
+		}
+	}
+	if isAutomatic {
+		s.Continuity.Covered = e.incident()
+	}
+	if s.Continuity.Break != "" {
+		s.Continuity.Break = e.incident()
+	}
+	if isEmptied := e.Cause != "" && !e.isLimited(); isEmptied || e.Confirmed == "*" {
+		return e.f.gate.release(ctx, s.Target)
+	}
+	return nil
+}
+
+// end follows the event's other steps. A copy regains its continuity when no question is left.
+func (e saver) end(context.Context) error {
+	c := &e.s.Continuity
+	switch {
+	case !e.isActive():
+	case e.s.Guard.asks():
+		c.Break = cmp.Or(c.Break, e.incident())
+	case e.Kind == connectors.TableReloadEnded || e.Ordered:
+		c.Break = ""
+	}
+	if !e.s.Loading() {
+		c.Covered, c.Withholds = "", false
+	}
+	return nil
+}
+
+// keptTable returns the table with the kept rows of the event's copy, or "" if there is none.
+func (e saver) keptTable(ctx context.Context) (string, error) {
+	if !e.isActive() || e.s.Target == "" {
+		return "", nil
+	}
+	if keeps, err := e.f.gate.keeps(ctx, e.s.Target); !keeps || err != nil {
+		return "", err
+	}
+	return e.f.keptName(e.s.Target), nil
+}
+
+// changeKept applies a step of the event to the table of kept rows too, so that their keys still match.
+func (e saver) changeKept(ctx context.Context, step func(kept string) error) error {
+	kept, err := e.keptTable(ctx)
+	if kept == "" {
+		return err
+	}
+	defer e.f.gate.forget()
+	return step(kept)
+}
+
+// convertKept follows a conversion of the key. Another key ends the keeping, so the rows are saved.
+func (e saver) convertKept(ctx context.Context, change Conversion) error {
+	change.Columns = slices.DeleteFunc(slices.Clone(change.Columns), func(at int) bool {
+		return !slices.Contains(change.Table.Key, at)
+	})
+	if change.Adopted || !change.Rekey && len(change.Columns) == 0 {
+		return nil
+	}
+	return e.changeKept(ctx, func(kept string) error {
+		if !change.Rekey {
+			_, err := e.f.target.Convert(ctx, kept, change)
+			return err
+		}
+		if _, err := e.saveAll(ctx, e.s); err != nil {
+			return err
+		}
+		return e.f.target.DropTable(ctx, kept)
+	})
+}
+
+// noteAside reports the rows of a replaced table, which the event has copied to another table.
+func (e saver) noteAside(ctx context.Context, of *State, aside string) error {
+	if !e.isActive() || e.f.Shape != tables.Mirror {
+		return nil
+	}
+	e.saved[e.s.Key] = true
+	return e.f.gate.saved.addWhole(ctx, savedFor{e.table, of.Name, e.incident()}, aside)
+}
+
+// release ends the keeping of a copy's rows.
+func (g *gate) release(ctx context.Context, table string) error {
+	if keeps, err := g.keeps(ctx, table); !keeps || err != nil {
+		return err
+	}
+	delete(g.hasKept, table)
+	return g.f.target.DropTable(ctx, g.f.keptName(table))
+}

@@ -1,0 +1,123 @@
+package follow
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/verify/contract"
+)
+
+// serveRequest carries out a guard.Request. A transactional target calls FinishRequest itself.
+func (f *Follower) serveRequest(ctx context.Context, text string) error {
+	var r guard.Request
+	if err := json.Unmarshal([]byte(text), &r); err != nil {
+		return fmt.Errorf("cannot read the request for saved rows: %w", err)
+	}
+	if f.gate == nil {
+		return errors.New("the sink saves no rows")
+	}
+	f.committed, f.marks.written = nil, true
+	if err := f.gate.serve(ctx, r); err != nil {
+		f.gate.forget()
+		return err
+	}
+	if f.transactional() {
+		return nil
+	}
+	return f.FinishRequest(ctx)
+}
+
+// afterCommit delays a change of the notes until the request's changes of the target are durable.
+func (f *Follower) afterCommit(store step) { f.committed = append(f.committed, store) }
+
+// FinishRequest notes the results of a connectors.SavedRowsRequest. A transactional target calls it
+// after its commit.
+func (f *Follower) FinishRequest(ctx context.Context) error {
+	steps := f.committed
+	f.committed = nil
+	return runSteps(ctx, steps...)
+}
+
+func (g *gate) serve(ctx context.Context, r guard.Request) error {
+	if err := g.saved.load(ctx); err != nil {
+		return err
+	}
+	for _, table := range r.Undo {
+		if err := g.undo(ctx, table); err != nil {
+			return fmt.Errorf("cannot put the rows of %s back into %s: %w", table.Name, table.Copy, err)
+		}
+	}
+	for _, name := range r.Discard {
+		if err := g.saved.discard(ctx, name); err != nil {
+			return fmt.Errorf("cannot drop table %s: %w", name, err)
+		}
+	}
+	for _, s := range g.f.States() {
+		if s.Target != "" && slices.Contains(r.Release, s.Name) {
+			if err := g.release(ctx, s.Target); err != nil {
+				return fmt.Errorf("cannot end the keeping of rows in %s: %w", s.Target, err)
+			}
+		}
+	}
+	if r.Count {
+		return g.saved.countAll(ctx)
+	}
+	return nil
+}
+
+// undo puts saved rows back. It works on a copy of them, because only the rows that differ now may
+// become kept rows. They are kept first, so that no repair can follow a crash.
+func (g *gate) undo(ctx context.Context, saved guard.SavedTable) error {
+	f := g.f
+	present, err := g.checkUndo(ctx, saved)
+	if err != nil {
+		return err
+	}
+	scratch := f.savedName(saved.Copy, "undo")
+	dropScratch := func(ctx context.Context) error { return g.saved.discard(ctx, scratch) }
+	keep := func(ctx context.Context) error {
+		if present.Keyless {
+			return nil
+		}
+		delete(g.hasKept, saved.Copy)
+		return g.archive.SaveAll(ctx, scratch, Shard{}, f.keptKeys(saved.Copy))
+	}
+	return runSteps(ctx,
+		dropScratch,
+		func(ctx context.Context) error {
+			return g.archive.SaveAll(ctx, saved.Name, Shard{}, Destination{Table: scratch})
+		},
+		func(ctx context.Context) error { return g.archive.DropEqual(ctx, scratch, saved.Copy) },
+		keep,
+		func(ctx context.Context) error { return g.archive.Restore(ctx, scratch, saved.Copy) },
+		dropScratch)
+}
+
+// checkUndo describes the copy, or says why it cannot take the saved rows.
+func (g *gate) checkUndo(ctx context.Context, saved guard.SavedTable) (present Copy, err error) {
+	f := g.f
+	if err := f.CheckOwner(ctx, saved.Copy); err != nil {
+		return present, err
+	}
+	exists, err := g.archive.HasTable(ctx, saved.Name)
+	if err == nil {
+		present, err = f.target.Inspect(ctx, saved.Copy)
+	}
+	switch {
+	case err != nil:
+	case !exists || !present.Exists:
+		err = errors.New("one of the tables no longer exists")
+	case slices.ContainsFunc(f.StatesOf(saved.Copy), (*State).Loading):
+		err = errors.New("the copy is being loaded: wait until that has ended")
+	case f.Shape == tables.History:
+		err = errors.New("the copy is a history, which still has the former versions")
+	case slices.Contains(present.Columns, contract.RowColumn):
+		err = errors.New("the table has no key, and each load numbers its rows anew: insert the rows yourself")
+	}
+	return present, err
+}

@@ -1,0 +1,248 @@
+package follow
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/pipeline/guard"
+)
+
+const (
+	// savedTablesMax bounds the saved tables of one copy. So many incidents need a user's attention.
+	savedTablesMax = 100
+	// obstacleAge is the time for which the gate does not repeat a step that has failed.
+	obstacleAge = time.Minute
+)
+
+// unsavedError says why the sink cannot save rows. It completes the sentence "… because".
+type unsavedError string
+
+func (e unsavedError) Error() string { return string(e) }
+
+// savedFor identifies the saved rows of one copy in one incident.
+type savedFor struct{ copyName, source, incident string }
+
+type obstacle struct {
+	err  unsavedError
+	seen time.Time
+}
+
+// savedTables creates and counts the tables with saved rows. A note precedes each table, so that
+// the leader can always name and expire it.
+type savedTables struct {
+	f       *Follower
+	archive Archive
+	isOff   bool
+	// known has the tables by their names. It is nil until the notes are read.
+	known map[string]guard.SavedTable
+	// obstacles has the latest lasting errors, by table.
+	obstacles map[string]obstacle
+}
+
+func newSavedTables(f *Follower, archive Archive) *savedTables {
+	isOff := strings.EqualFold(strings.TrimSpace(f.tc.Config[guard.SavesKey]), "false")
+	return &savedTables{f: f, archive: archive, isOff: isOff, obstacles: map[string]obstacle{}}
+}
+
+func (f *Follower) keptName(table string) string { return f.rename(table, guard.KeptName) }
+
+func (f *Follower) keptKeys(table string) Destination {
+	return Destination{Table: f.keptName(table), KeysOnly: true}
+}
+
+func (f *Follower) savedName(table, id string) string {
+	return f.rename(table, func(name string) string { return guard.SavedName(name, id) })
+}
+
+// rename changes the last part of a table's name.
+func (f *Follower) rename(table string, change func(name string) string) string {
+	if f.WithName != nil {
+		return f.WithName(table, change)
+	}
+	dot := strings.LastIndexByte(table, '.') + 1
+	return table[:dot] + change(table[dot:])
+}
+
+func (t *savedTables) load(ctx context.Context) error {
+	if t.known != nil {
+		return nil
+	}
+	known := map[string]guard.SavedTable{}
+	if t.f.tc.Notes != nil {
+		notes, err := t.f.tc.Notes.Load(ctx)
+		if err != nil {
+			return err
+		}
+		for name, value := range notes {
+			if table, ok := guard.ReadSavedNote(name, value); ok {
+				known[table.Name] = table
+			}
+		}
+	}
+	t.known = known
+	return nil
+}
+
+// store writes the note of a table, or deletes it if exists is false.
+func (t *savedTables) store(ctx context.Context, table guard.SavedTable, exists bool) error {
+	if old, had := t.known[table.Name]; had == exists && (!exists || old == table) {
+		return nil
+	}
+	note := connectors.Note{Name: guard.SavedNotePrefix + table.Name}
+	if exists {
+		note.Value, _ = json.Marshal(table) // it has only text and numbers
+	}
+	if t.f.tc.Notes != nil {
+		if err := t.f.tc.Notes.Save(ctx, note); err != nil {
+			return err
+		}
+	}
+	delete(t.known, table.Name)
+	if exists {
+		t.known[table.Name] = table
+	}
+	return nil
+}
+
+// attempt runs a step on a table. A lasting error may have ended the target's transaction, so
+// attempt first returns it as retriable, and returns an unsavedError to the retry.
+func (t *savedTables) attempt(ctx context.Context, table string, step func() error) error {
+	if t.isOff {
+		return unsavedError("the pipeline has verify.saved_rows: off")
+	}
+	if o := t.obstacles[table]; time.Since(o.seen) < obstacleAge {
+		return o.err
+	}
+	err := step()
+	if err == nil || !isLasting(ctx, err) {
+		return err
+	}
+	t.obstacles[table] = obstacle{unsavedError(err.Error()), time.Now()}
+	return connectors.Retriable(fmt.Errorf("cannot save rows of table %s: %s", table, err.Error()))
+}
+
+// add has save copy rows to the table of an incident.
+func (t *savedTables) add(ctx context.Context, of savedFor, save func(to Destination) error) error {
+	return t.attempt(ctx, of.copyName, func() error {
+		// Other columns need another table. A new connector has other notes, and so other tables too.
+		id := []any{t.f.tc.Connector, of.incident}
+		for _, s := range t.f.StatesOf(of.copyName) {
+			id = append(id, s.Layout.Columns)
+		}
+		table, err := t.entry(ctx, of, t.f.savedName(of.copyName, fmt.Sprint(id...)))
+		if err == nil {
+			err = t.store(ctx, table, true)
+		}
+		if err != nil {
+			return err
+		}
+		return save(Destination{Table: table.Name})
+	})
+}
+
+// addWhole notes a table to which an event has copied all rows.
+func (t *savedTables) addWhole(ctx context.Context, of savedFor, name string) error {
+	if err := t.load(ctx); err != nil {
+		return err
+	}
+	table := of.describe(name)
+	table.Whole = true
+	return t.store(ctx, table, true)
+}
+
+func (of savedFor) describe(name string) guard.SavedTable {
+	return guard.SavedTable{
+		Name: name, Copy: of.copyName, Table: of.source, Incident: guard.IncidentID(of.incident),
+		BeganUnixMS: time.Now().UnixMilli(), Uncounted: true,
+	}
+}
+
+// entry returns the description of a table that is about to get rows.
+func (t *savedTables) entry(ctx context.Context, of savedFor, name string) (guard.SavedTable, error) {
+	if err := t.load(ctx); err != nil {
+		return guard.SavedTable{}, err
+	}
+	if table, exists := t.known[name]; exists {
+		table.Uncounted = true
+		return table, nil
+	}
+	others := 0
+	for _, table := range t.known {
+		if table.Copy == of.copyName && !table.Whole {
+			others++
+		}
+	}
+	if others >= savedTablesMax {
+		return guard.SavedTable{}, fmt.Errorf("the copy already has the saved rows of %d incidents", others)
+	}
+	return of.describe(name), nil
+}
+
+// countAll updates the uncounted tables. That of a running reload must keep its equal rows, because
+// the reload may still replace them.
+func (t *savedTables) countAll(ctx context.Context) error {
+	for _, name := range slices.Sorted(maps.Keys(t.known)) {
+		table := t.known[name]
+		if !table.Uncounted || !table.Whole && slices.ContainsFunc(t.f.StatesOf(table.Copy), (*State).Loading) {
+			continue
+		}
+		if err := t.count(ctx, table); err != nil {
+			return fmt.Errorf("cannot count the saved rows in table %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (t *savedTables) count(ctx context.Context, table guard.SavedTable) error {
+	saved, err := t.dropEqual(ctx, table)
+	if err != nil {
+		return err
+	}
+	if !saved.Exists || !saved.HasRows && !table.Whole {
+		return t.discard(ctx, table.Name)
+	}
+	all, err := t.f.target.Count(ctx, table.Name, Stale{}, nil)
+	if err != nil {
+		return err
+	}
+	table.Rows, table.Uncounted = all.Rows, false
+	t.f.afterCommit(func(ctx context.Context) error { return t.store(ctx, table, true) })
+	return nil
+}
+
+// dropEqual removes the saved rows that the copy still has, and describes the rest. If the copy has
+// lost a column, no row is equal.
+func (t *savedTables) dropEqual(ctx context.Context, table guard.SavedTable) (Copy, error) {
+	saved, err := t.f.target.Inspect(ctx, table.Name)
+	if err != nil || !saved.HasRows || table.Whole {
+		return saved, err
+	}
+	present, err := t.f.target.Inspect(ctx, table.Copy)
+	isLost := func(column string) bool { return column != StampColumn && !slices.Contains(present.Columns, column) }
+	if err != nil || !present.Exists || slices.ContainsFunc(saved.Columns, isLost) {
+		return saved, err
+	}
+	err = t.attempt(ctx, table.Name, func() error { return t.archive.DropEqual(ctx, table.Name, table.Copy) })
+	if err != nil && !isLasting(ctx, err) {
+		return saved, err
+	}
+	return t.f.target.Inspect(ctx, table.Name) // after a lasting error, the table only has too many rows
+}
+
+// discard drops a saved table, which may be that of an earlier connector.
+func (t *savedTables) discard(ctx context.Context, name string) error {
+	exists, err := t.archive.HasTable(ctx, name)
+	if err == nil && exists {
+		err = t.f.target.DropTable(ctx, name)
+	}
+	if err == nil {
+		t.f.afterCommit(func(ctx context.Context) error { return t.store(ctx, guard.SavedTable{Name: name}, false) })
+	}
+	return err
+}

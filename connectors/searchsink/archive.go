@@ -1,0 +1,168 @@
+package searchsink
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/millrace/millrace/connectors/internal/follow"
+)
+
+var _ follow.Archive = (*task)(nil)
+
+// idsOf returns the ID of each key's document. It is empty for an invalid key.
+func idsOf(keys follow.Keys) []string {
+	ids := make([]string, len(keys.Rows))
+	for i, row := range keys.Rows {
+		if id, err := idOf(keys.Table, keys.Table.Key, row); err == nil {
+			ids[i] = id
+		}
+	}
+	return ids
+}
+
+// HasKeys implements follow.Archive. An alias of several indexes cannot tell, and so may have each key.
+func (t *task) HasKeys(ctx context.Context, _ string, keys follow.Keys, table string) ([]bool, error) {
+	found := make([]bool, len(keys.Rows))
+	var places []place
+	var rows []int
+	for i, id := range idsOf(keys) {
+		if id != "" && !t.v.Bool(keyIgnore) {
+			places, rows = append(places, place{table, id}), append(rows, i)
+		}
+	}
+	docs, err := t.get(ctx, places, false)
+	for i, d := range docs {
+		found[rows[i]] = d.Found || d.Error != nil && d.Error.Type != notFound
+	}
+	return found, err
+}
+
+// SaveKeys implements follow.Archive.
+func (t *task) SaveKeys(ctx context.Context, from string, keys follow.Keys, to follow.Destination) error {
+	return t.saveMatching(ctx, from, object{"ids": object{"values": idsOf(keys)}}, follow.Shard{}, to.Table)
+}
+
+// SaveAll implements follow.Archive.
+func (t *task) SaveAll(ctx context.Context, from string, shard follow.Shard, to follow.Destination) error {
+	if t.v.Bool(keyIgnore) { // the sink only adds documents
+		return nil
+	}
+	return t.saveMatching(ctx, from, everything, shard, to.Table)
+}
+
+func (t *task) saveMatching(ctx context.Context, from string, query object, shard follow.Shard, to string) error {
+	x, err := t.readIndex(ctx, from)
+	if err != nil || len(x.concrete) == 0 {
+		return err
+	}
+	if err := t.checkWholeSource(ctx, x); err != nil {
+		return err
+	}
+	if err := t.ensureLike(ctx, x, to); err != nil {
+		return err
+	}
+	return t.rewrite(ctx, from, query, func(h *hit) ([]*write, error) {
+		if !inShard(h.Source, shard) {
+			return nil, nil
+		}
+		doc, err := h.document()
+		return []*write{{place: place{to, h.ID}, doc: doc, creates: true}}, err
+	})
+}
+
+// ensureLike gives an index the fields of another one, and creates it without ingest pipelines.
+func (t *task) ensureLike(ctx context.Context, x *index, name string) error {
+	like, err := t.readIndex(ctx, name)
+	if err != nil {
+		return err
+	}
+	if len(like.concrete) > 0 {
+		missing := maps.Clone(x.fields)
+		maps.DeleteFunc(missing, func(field string, _ object) bool { return like.fields[field] != nil })
+		if len(missing) == 0 {
+			return nil
+		}
+		return t.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", object{"properties": missing}, nil)
+	}
+	d, err := t.designOf(ctx, slices.Max(x.concrete))
+	if err != nil {
+		return err
+	}
+	for _, setting := range pipelineSettings {
+		if d.Settings["index."+setting] != nil {
+			d.Settings["index."+setting] = json.RawMessage(`"_none"`)
+		}
+	}
+	return t.createLike(ctx, name, d, x.fields, lifecycleSettings, func() error { return nil })
+}
+
+// DropEqual implements follow.Archive.
+func (t *task) DropEqual(ctx context.Context, saved, copyName string) error {
+	var page []hit
+	err := t.rewrite(ctx, saved, everything, func(h *hit) (deletes []*write, err error) {
+		if page = append(page, *h); len(page) == pageSize {
+			deletes, err = t.deletesOfEqual(ctx, page, copyName)
+			page = nil
+		}
+		return deletes, err
+	})
+	if err != nil {
+		return err
+	}
+	deletes, err := t.deletesOfEqual(ctx, page, copyName)
+	if err != nil {
+		return err
+	}
+	refused, err := t.sendAll(ctx, deletes)
+	if len(refused) > 0 {
+		return errors.Unwrap(refused[0]) // no record is to blame
+	}
+	return err
+}
+
+func (t *task) deletesOfEqual(ctx context.Context, saved []hit, copyName string) (deletes []*write, _ error) {
+	places := make([]place, len(saved))
+	for i := range saved {
+		places[i] = place{copyName, saved[i].ID}
+	}
+	present, err := t.get(ctx, places, true)
+	for i, now := range present {
+		if old := &saved[i]; now.Found && haveSameValues(old.Source, now.Source) {
+			deletes = append(deletes, &write{place: place{old.Index, old.ID}, version: old.Version + 1})
+		}
+	}
+	return deletes, err
+}
+
+// haveSameValues reports whether a document still has all values of its saved version.
+func haveSameValues(old, now source) bool {
+	for _, doc := range []source{old, now} {
+		for field := range doc {
+			if field != follow.StampColumn && !bytes.Equal(valueIn(old, field), valueIn(now, field)) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// Restore implements follow.Archive.
+func (t *task) Restore(ctx context.Context, saved, copyName string) error {
+	version, err := t.eventVersion(ctx)
+	if err != nil {
+		return err
+	}
+	x, err := t.readIndex(ctx, saved)
+	if err != nil {
+		return err
+	}
+	if err := t.editAs(ctx, x, copyName, version-1, func(source) bool { return true }); err != nil {
+		return err
+	}
+	return t.refresh(ctx, copyName)
+}
