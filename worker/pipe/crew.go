@@ -38,6 +38,8 @@ type crew struct {
 	canary *canary     // nil: there is none; who is in the door may look, follow changes it there
 	filter tableFilter // belongs to the holder of the door
 	tally  *tally      // of the canary that there is to be; follow's own
+	// truncation is the latest reload that hideReloads has let pass.
+	truncation string
 }
 
 // newCrew starts the function and returns when it is up. A version that has never worked and does not start leaves the work to the one that has.

@@ -231,7 +231,7 @@ func (s *taskState) accept(outcomes []Outcome) {
 }
 
 // hideReloads turns the reloads of a stateful function's tables into descriptions. The function may drop the rows
-// that it has seen before, and a sink would delete these at the end of the reload.
+// that it has seen before, and a sink would delete these at the end of the reload. Truncations pass.
 func (c *crew) hideReloads(in []kafka.Fetched) (err error) {
 	if c.state == nil {
 		return nil
@@ -245,13 +245,26 @@ func (c *crew) hideReloads(in []kafka.Fetched) (err error) {
 		if e, err = tableevent.Decode(m); err != nil || e.Reload == "" {
 			continue
 		}
-		if f := e.Unapplied("reloads do not pass a function with state"); f != nil {
-			c.SetFindings("state "+e.Origin+" "+e.Name, *f)
+		switch {
+		case e.Empties(): // the function may keep other rows in the copy, so the sink saves them
+			c.truncation, e.Ordered = e.Reload, false
+		case e.Reload != c.truncation:
+			c.hideReload(e)
 		}
-		e.Kind, e.Reload, e.Cause = connectors.TableDescribed, "", ""
 		var headers []kafka.Header
 		headers, err = e.Encode()
 		m.Headers = append(headers, tableevent.Without(m.Headers, tableevent.Header)...)
 	}
 	return err
+}
+
+func (c *crew) hideReload(e *tableevent.Event) {
+	if f := e.Unapplied("reloads do not pass a function with state"); f != nil {
+		f.Fix = "delete these rows from the copy; its other rows are right"
+		c.SetFindings("state "+e.Origin+" "+e.Name, *f)
+	}
+	if e.Kind == connectors.TableReloadEnded { // the log's changes count as ordered again
+		e.Doubted, e.Ordered = false, e.Gap == ""
+	}
+	e.Kind, e.Reload, e.Cause = connectors.TableDescribed, "", ""
 }
