@@ -8,6 +8,9 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"encoding/json"
+
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
@@ -83,6 +86,18 @@ func (p *Progress) Notice(text string) {
 	}
 }
 
+// SavedRows replaces the guard.Report in the details.
+func (p *Progress) SavedRows(r guard.Report) {
+	text := ""
+	if len(r.Tables)+len(r.Results) > 0 {
+		encoded, _ := json.Marshal(r) // it has only text and numbers
+		text = string(encoded)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.savedRows = text
+}
+
 // details returns what the task says of itself, notices included. With mu held.
 // It repeats the findings, for leaders and clients that know only this detail.
 func (p *Progress) details(findings []*clusterv1.Finding) map[string]string {
@@ -90,7 +105,7 @@ func (p *Progress) details(findings []*clusterv1.Finding) map[string]string {
 	for _, f := range findings[:min(len(findings), findingsMax)] {
 		notices = append(notices, f.Message+"; "+f.Fix)
 	}
-	if len(notices)+len(p.discards) == 0 {
+	if len(notices)+len(p.discards)+len(p.savedRows) == 0 {
 		return p.detail
 	}
 	out := maps.Clone(p.detail)
@@ -99,6 +114,9 @@ func (p *Progress) details(findings []*clusterv1.Finding) map[string]string {
 	}
 	if len(notices) > 0 {
 		out[NoticeDetail] = strings.Join(notices, "; ")
+	}
+	if p.savedRows != "" {
+		out[guard.ReportDetail] = p.savedRows
 	}
 	p.discards.Report(out)
 	return out

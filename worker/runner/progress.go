@@ -58,6 +58,8 @@ type Progress struct {
 	notices []string
 	// discards are the results of users' skips.
 	discards parked.Discards
+	// savedRows is a guard.Report as JSON, or empty.
+	savedRows string
 	// findings are the current findings of each check of the connector.
 	findings map[string][]connectors.Finding
 	advisor  health.Advisor

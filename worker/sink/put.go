@@ -302,6 +302,7 @@ type slicer interface {
 // more.
 func (l *loop) deliver(ctx context.Context) error {
 	if len(l.records) > 0 {
+		l.unmarkProven()
 		leave := l.Live.Call(runner.WaitPut)
 		err := l.task.Put(ctx, l.records)
 		leave()

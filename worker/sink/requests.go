@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 const skipAction = "skip"
@@ -27,6 +28,8 @@ type requests struct {
 	toSkip sync.Map
 	// check is true if a wait needs a check of the target.
 	check atomic.Bool
+	// saved is that of the loop.
+	saved *savedRows
 }
 
 // Signal implements connectors.Signaler.
@@ -34,6 +37,9 @@ func (r *requests) Signal(_ context.Context, kind, data string) error {
 	if kind == connectors.SyncSignal {
 		r.check.Store(true)
 		return nil
+	}
+	if kind == guard.RequestSignal && r.saved != nil {
+		return r.saved.signal(data)
 	}
 	var action api.ParkedAction
 	if !r.canSkip || kind != parked.RetrySignal || json.Unmarshal([]byte(data), &action) != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
@@ -153,6 +154,9 @@ func (r *rows) countWhole(first, end, n int) int {
 func (l *loop) read(r *rows, m kafka.Fetched, at string) (stage string, err error) {
 	before := len(r.records)
 	l.unwrap(&m)
+	if l.Settings.Events && tableevent.Has(m.Headers, guard.MarkHeader) { // only copies need it
+		m.Headers = tableevent.Without(m.Headers, guard.MarkHeader)
+	}
 	if r.records, err = l.dec.Decode(r.records, m); err != nil {
 		return deadletter.StageConverter, err
 	}

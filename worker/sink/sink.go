@@ -114,8 +114,13 @@ func Run(
 	}
 	defer inline.Close()
 	defer d.Live.Close(task)
+	var saved *savedRows
 	if err := d.Open(func(tc connectors.TaskContext) error {
 		tc.VoidBelow, tc.Notes = d.VoidBelow, notes
+		if d.Pipeline != "" && !d.Settings.Events {
+			saved = newSavedRows(notes, d.Progress)
+			tc.Notes = saved
+		}
 		tc.Config = contract.WithPipeline(tc.Config, d.Pipeline)
 		return task.Open(ctx, tc)
 	}); err != nil {
@@ -145,6 +150,7 @@ func Run(
 		failed: map[place]bool{}, renewed: time.Now(), changed: make(chan struct{}), joins: joins, findings: findings,
 		rejected: map[recordPlace]bool{}, tables: newCatalog(d, task, newStore(findings, from, group)),
 	}
+	l.saved, l.requests.saved = saved, saved
 	l.open.reset()
 	defer l.close()
 	if hasCourier {
@@ -236,6 +242,7 @@ type loop struct {
 	findings *tableFindings
 	tables   *catalog
 	requests requests
+	saved    *savedRows // nil: the sink is no pipeline's, or a target of events
 	sharing  sharing
 	flow     *flow    // nil: the sink makes no calls
 	courier  *courier // nil: the sink is no target of events, or runs a function

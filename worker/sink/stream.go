@@ -44,10 +44,7 @@ func advance(offsets map[kafka.TopicPartition]int64, msgs []kafka.Fetched) {
 // if the sink may commit anywhere.
 func (l *loop) passStream(ctx context.Context, msgs []kafka.Fetched, seams []seam, r *rows, first int) error {
 	from := 0
-	passUntil := func(to int) error {
-		if to == from {
-			return nil
-		}
+	passBatch := func(to int) error {
 		l.within = seams != nil && seams[to-1] != between
 		defer func() { l.commitPoints = l.commitPoints[:0] }()
 		for i := from; i < to && seams != nil; i++ {
@@ -56,6 +53,19 @@ func (l *loop) passStream(ctx context.Context, msgs []kafka.Fetched, seams []sea
 			}
 		}
 		return l.passRows(ctx, msgs[from:to], r, first+from)
+	}
+	passUntil := func(end int) error {
+		for from < end {
+			to := end
+			if l.saved != nil {
+				to = from + untilIncident(msgs[from:end])
+			}
+			if err := passBatch(to); err != nil {
+				return err
+			}
+			from = to
+		}
+		return nil
 	}
 	for _, at := range slices.Sorted(maps.Keys(r.events)) {
 		i, e := at-first, r.events[at]
@@ -166,6 +176,9 @@ func (l *loop) tendTables(ctx context.Context, in *input) error {
 		}
 	}
 	if err := l.confirmTarget(ctx); err != nil {
+		return err
+	}
+	if err := l.tendSavedRows(ctx); err != nil {
 		return err
 	}
 	t.report(l.durable)
