@@ -31,6 +31,9 @@ const ordersProtocol = 7
 // contextProtocol is the first protocol whose nodes know the context of transactions.
 const contextProtocol = 8
 
+// savedRowsProtocol is the first protocol whose nodes mark changes, and save the rows that they replace.
+const savedRowsProtocol = 9
+
 // Pipelines returns the service that manages pipelines.
 func (h *Herder) Pipelines() *pipeline.Service { return h.pipelines }
 
@@ -180,6 +183,8 @@ func (c pipelineCluster) Workers() (n int) {
 func (c pipelineCluster) KnowsOrders() bool { return c.allSpeak(ordersProtocol) }
 
 func (c pipelineCluster) KnowsContext() bool { return c.allSpeak(contextProtocol) }
+
+func (c pipelineCluster) KnowsSavedRows() bool { return c.allSpeak(savedRowsProtocol) }
 
 // allSpeak reports whether all live nodes know a protocol.
 func (c pipelineCluster) allSpeak(protocol int) bool {

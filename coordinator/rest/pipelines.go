@@ -79,6 +79,10 @@ func pipelineRoutes() []route {
 			out: ok(api.ConfirmedCopies{}), about: "Confirm the repairs that wait for a user, or keep the copies' rows.",
 		},
 		{
+			method: http.MethodPost, path: one + "/undo", handle: undoIncident, in: api.IncidentUndoRequest{},
+			out: ok(api.Undone{}), about: "Put the saved rows of an incident back into their copies.",
+		},
+		{
 			method: http.MethodPost, path: one + "/sync", handle: syncPipeline, in: api.SyncRequest{},
 			out:   ok(api.PipelineSync{}),
 			about: "Whether the targets have all changes committed before the first request. Repeat it with the token.",
@@ -244,5 +248,14 @@ func confirmCopies(s *Server, r *http.Request) (int, any, error) {
 		return 0, nil, err
 	}
 	out, err := s.opts.Herder.Pipelines().Confirm(r.Context(), seg(r, 3), in)
+	return http.StatusOK, out, err
+}
+
+func undoIncident(s *Server, r *http.Request) (int, any, error) {
+	var in api.IncidentUndoRequest
+	if err := body(r, &in); err != nil {
+		return 0, nil, err
+	}
+	out, err := s.opts.Herder.Pipelines().Undo(r.Context(), seg(r, 3), in)
 	return http.StatusOK, out, err
 }

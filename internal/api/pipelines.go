@@ -261,6 +261,8 @@ type PipelineStatus struct {
 	Notes []string `json:"notes"`
 	// Incidents are the latest problems and automatic actions, oldest first.
 	Incidents []Incident `json:"incidents,omitempty"`
+	// SavedRows has the tables with rows that incidents have replaced, oldest first.
+	SavedRows []SavedRows `json:"saved_rows,omitempty"`
 	// Functions has the present work of the functions in steps and targets.
 	Functions []PipelineFunction `json:"functions,omitempty"`
 	// Replays are the running replays.
@@ -282,8 +284,8 @@ type RunningComparison struct {
 
 // Incident is a problem of a pipeline, or an action of Millrace. Repeats within ten minutes are one incident.
 type Incident struct {
-	// Code is that of the problem, or else failure, reload, repair, repair-attempt, skip or
-	// target-reload.
+	// Code is that of the problem, or else failure, reload, repair, repair-attempt, rows-saved,
+	// skip, target-reload or undo.
 	Code string `json:"code"`
 	Part string `json:"part"`
 	// Message is that of the first occurrence. Tables has the first ten tables.
@@ -303,6 +305,8 @@ const (
 	IncidentReload        = "reload"
 	IncidentRepair        = "repair"
 	IncidentRepairAttempt = "repair-attempt"
+	IncidentRowsSaved     = "rows-saved"
+	IncidentUndo          = "undo"
 	IncidentSkip          = "skip"
 	IncidentTargetReload  = "target-reload"
 )

@@ -17,6 +17,9 @@ type VerifySettings struct {
 	// Repair says whether the background comparison repairs a table that differs. The default is true,
 	// except in a pipeline that an earlier release has created.
 	Repair *bool `json:"repair,omitempty" yaml:"repair,omitempty"`
+	// SavedRows is the time for which a target keeps the rows that automatic work has replaced, such as 72h.
+	// The default is 14 days. With off, Millrace asks before it replaces a row.
+	SavedRows string `json:"saved_rows,omitempty" yaml:"saved_rows,omitempty"`
 	// Except lists the columns to ignore, as table.column or schema.table.column. * matches any text.
 	Except []string `json:"except,omitempty" yaml:"except,omitempty"`
 }

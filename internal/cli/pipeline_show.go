@@ -235,6 +235,7 @@ func showPipelineStatus(w io.Writer, status *api.PipelineStatus) {
 	for _, note := range status.Notes {
 		say(w, "note: %s\n", note)
 	}
+	showSavedRows(w, status.Name, status.SavedRows)
 	showIncidents(w, status.Incidents)
 }
 

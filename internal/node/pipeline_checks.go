@@ -34,7 +34,7 @@ func (n *node) setUpComparisons() func(context.Context) {
 	h.Comparer, pipelines.Proofs = n.compare, s.Proofs
 	pipelines.TakesTransactions, pipelines.IsDeterministic = n.takesTransactions, n.isDeterministic
 	pipelines.SweepRates = config.SweepRates(n.v)
-	pipelines.Comparisons = s.Comparisons
+	pipelines.Comparisons, pipelines.Probe = s.Comparisons, s.Probe
 	h.SetProver(s)
 	n.metrics.Add(func(emit obs.Emit) {
 		if n.leads() && results.Term().Settled {

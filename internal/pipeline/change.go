@@ -33,6 +33,8 @@ type change struct {
 	// stranded names a target that needs new connectors, although it has not changed. The name of a
 	// source stands for the shared steps.
 	stranded string
+	// isUsersReload means that the definition stays, and all tables are loaded again.
+	isUsersReload bool
 }
 
 // load has the patterns of tables that one target gets again, or all targets if its name is empty.
@@ -257,12 +259,28 @@ func (c *change) requestLoads(l *layout) {
 
 // request adds a request to each source.
 func (c *change) request(l *layout, r connectors.ReloadRequest) {
-	if c.stranded != "" { // no user has asked for this change
+	// The plan shows what other steps do to the rows, but not what another source lacks.
+	if c.stranded != "" || c.hasOtherSources() {
 		r.Removal = connectors.RemoveFew
+	} else {
+		r.Planned = !c.isUsersReload
 	}
 	for _, name := range c.sourceNames() {
 		l.request(name, r)
 	}
+}
+
+// hasOtherSources reports whether the change adds a source, or gives one another address.
+func (c *change) hasOtherSources() bool {
+	before, err := define(c.old.Spec)
+	if err != nil || c.action != api.PlanReload {
+		return false
+	}
+	return slices.ContainsFunc(c.sources, func(s source) bool {
+		return !slices.ContainsFunc(before.sources, func(old source) bool {
+			return old.Path == s.Path && slices.Equal(old.servers(), s.servers())
+		})
+	})
 }
 
 // sinkOf returns the name of a target's sink, or "" without a target.

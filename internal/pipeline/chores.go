@@ -23,6 +23,7 @@ const (
 	trimChore
 	paddingChore
 	schemaChore
+	savedChore
 	choreCount
 )
 
@@ -33,6 +34,7 @@ func (w *watcher) chores() []supervisor.Chore {
 	var padded paddingWatch
 	var oldRows oldRowUpgrade
 	var changed cachedPipeline
+	keeper := savedKeeper{watcher: w, failed: map[string]time.Time{}}
 	observed := func(run func(context.Context, *supervisor.Supervisor, observation)) supervisor.Chore {
 		var cached cachedPipeline
 		return supervisor.Chore{Pause: choreEvery, Run: func(ctx context.Context, sup *supervisor.Supervisor) {
@@ -52,6 +54,7 @@ func (w *watcher) chores() []supervisor.Chore {
 			w.noteProblems(o)
 			w.board.setOverdue(sup.Overdue())
 		}),
+		observed(keeper.run),
 		observed(func(ctx context.Context, _ *supervisor.Supervisor, o observation) {
 			if err := w.service.removeSpareTasks(ctx, o); err != nil {
 				w.log.Info("cannot remove the further tasks of the first load yet", "err", err)

@@ -66,6 +66,19 @@ var questions = map[control.Question]struct{ why, check string }{
 		"A user has kept rows of the copy, and it has missed changes since. A repair cannot tell the two apart.",
 		"Decide again: kept rows stay without the missed updates and deletes.",
 	},
+	control.Unproven: {
+		"No comparison can tell whether the copy is right.",
+		"Confirm to load the table again through its steps, or keep the copy as it is.",
+	},
+	control.Unsaved: {
+		"A repair would delete rows of a table that a function creates, and cannot save them.",
+		"Check that the function is right, and that no application writes to that table.",
+	},
+	control.Displaced: {
+		"Later changes of the source have replaced many rows that an open question was about. The status lists them " +
+			"as saved rows.",
+		"Check that the source is not an older backup. millrace pipeline undo puts the saved rows back.",
+	},
 	control.Uncounted: {
 		"The source has lost a part of its log, and the table cannot be compared now, so a reload would overwrite rows uncounted.",
 		"Remove the cause that the table's state or comparison names, or check that the source is the right server and has its data.",
@@ -80,6 +93,12 @@ func problemOfCopy(pipeline string, id control.ID, c control.Copy) (p health.Pro
 	p.Message = fmt.Sprintf("Table %s may differ from its copy.", id.Table)
 	if c.Found.Exists() {
 		p.Message = fmt.Sprintf("Table %s differs from its copy: %s.", id.Table, c.Found.Summary)
+	}
+	if c.Doubts.Skipped {
+		p.Message += " A user has skipped one of its changes; correct the row or the step before a reload."
+	}
+	if c.Doubts.RowsGone {
+		p.Message += " Somebody has emptied the copy."
 	}
 	hasNewFunction := c.AnswerVersion != c.Version
 	switch {
@@ -136,6 +155,7 @@ var causes = map[control.Cause]string{
 	control.LostRecords:   "The copy may lack changes until its repair has ended.",
 	control.TargetDamaged: "The target has lost rows or values, and the table is loaded again.",
 	control.Differs:       "The copy has differed, and is compared again.",
+	control.Doubted:       "The copy may have lost rows or changes, and is compared.",
 	control.UserSkip:      "A user has skipped a change, so the copy may differ until it has been compared.",
 }
 
@@ -190,10 +210,13 @@ func (o observation) keptNotes() (notes []string) {
 		{Extra: true}: "delete", {Changed: true}: "overwrite", {Extra: true, Changed: true}: "delete or overwrite",
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(o.copies), control.ID.Compare) {
-		if kind := kinds[o.copies[id].Kept]; kind != "" {
-			notes = append(notes, fmt.Sprintf("%s: A user has kept rows of %s that differ from the source, so repairs "+
-				"%s none of its rows. To end that, run %s", id.Target, id.Table, kind,
-				shell.Command("millrace pipeline table reload", o.Spec.Name, id.Table)))
+		kept, effect := o.copies[id].Kept, "Repairs, reloads and new masks leave these rows alone"
+		if kind := kinds[control.Kept{Extra: kept.Extra, Changed: kept.Changed}]; kind != "" {
+			effect = "Repairs " + kind + " none of its rows"
+		}
+		if kept != (control.Kept{}) {
+			notes = append(notes, fmt.Sprintf("%s: A user has kept rows of %s that differ from the source. %s. To end that, "+
+				"run %s", id.Target, id.Table, effect, shell.Command("millrace pipeline table reload", o.Spec.Name, id.Table)))
 		}
 	}
 	for _, m := range o.With(api.RoleTarget) {

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
@@ -181,6 +182,9 @@ func (d *definition) targetConfig(t target, streams []string) settings {
 	c[config.TrimChar] = d.padding.keyFor(t)
 	if !t.endpoint.Target.Log { // --take-over gives its tokens to all targets
 		c[contract.TakeOverKey] = strings.Join(t.TakeOver, ",")
+	}
+	if !t.endpoint.Target.Log && !savesRows(d.spec) {
+		c[guard.SavesKey] = "false"
 	}
 	c[connectors.PausedTablesKey] = strings.Join(paused, ",")
 	return merge(c, t.Config)

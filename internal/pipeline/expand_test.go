@@ -52,6 +52,7 @@ type storedOnly struct {
 
 func (c storedOnly) Load(string) []*Pipeline { return []*Pipeline{c.stored} }
 func (storedOnly) KnowsContext() bool        { return true }
+func (storedOnly) KnowsSavedRows() bool      { return true }
 func (storedOnly) TopicPrefix() string       { return "millrace." }
 
 // workFor describes a change's loads and replaced connectors.

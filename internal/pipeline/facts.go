@@ -84,6 +84,7 @@ func (o observation) stream(source, sink Member) control.Stream {
 		foreign[p.Table] = foreign[p.Table] || p.Code == connectors.CodeTableOwned
 	}
 	selected, damage, hasOneSource := selection(o.Spec), o.damageIn(sink), len(o.With(api.RoleSource)) == 1
+	saved := o.savedCounts(sink)
 	for _, task := range tasks {
 		hasLag := false
 		for _, t := range task.Tables {
@@ -97,6 +98,7 @@ func (o observation) stream(source, sink Member) control.Stream {
 				State: StateOf(t), Damage: damage[t.Table], Rows: t.RowsLoaded, RowsLoaded: t.RowsLoaded, Changes: t.Changes,
 				Loads:         control.Loads{First: t.RowsLoaded > 0, ReloadedUnixMS: t.ReloadedUnixMS},
 				MissedDeletes: task.MissedDeletes[t.Table], Queued: queued > 0, Parked: parkedTables[t.Table],
+				Saved: saved[t.Table].Rows, Saving: saved[t.Table].Uncounted,
 			}
 			if proof := o.proofs[copyID{source.Name, sink.Name, t.Table}]; proof != nil {
 				facts.Rows = max(facts.Rows, proof.Rows)

@@ -36,6 +36,8 @@ type history struct {
 	Totals map[string]totals `json:"totals,omitempty"`
 	// Gaps has the latest gap of each source and target that Incidents has.
 	Gaps map[string]string `json:"gaps,omitempty"`
+	// Masks has the masks on the way to each target, as of the leader's last look.
+	Masks map[string][]maskStep `json:"masks,omitempty"`
 	// DiscardedUS has the time of each connector's latest discard that Incidents has.
 	DiscardedUS map[string]int64 `json:"discarded,omitempty"`
 }

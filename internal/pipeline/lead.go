@@ -18,6 +18,7 @@ import (
 const (
 	historyPrefix = "incidents/"
 	copyPrefix    = "copy/"
+	savedPrefix   = "saved/"
 )
 
 // Memory passes values from one leader to the next. No method blocks.
@@ -47,11 +48,14 @@ func (s *Service) Lead(ctx context.Context, memory Memory, checks Checks, log *s
 		budget.Forget(name)
 		if w, known := s.watchers.LoadAndDelete(name); known {
 			w.(*watcher).board.close()
+			w.(*watcher).saved.close()
 		}
 		checks.Forget(name)
 		memory.Put(historyPrefix+name, nil)
-		for key := range memory.Restored(copyPrefix + name + "/") {
-			memory.Put(key, nil)
+		for _, prefix := range []string{copyPrefix, savedPrefix} {
+			for key := range memory.Restored(prefix + name + "/") {
+				memory.Put(key, nil)
+			}
 		}
 	}
 	for key := range memory.Restored(historyPrefix) {
@@ -65,6 +69,7 @@ func (s *Service) Lead(ctx context.Context, memory Memory, checks Checks, log *s
 		s.addComparedCopies(name, copies)
 		w := &watcher{
 			service: s, name: name, checks: checks, log: log.With("pipeline", name), board: newBoard(name, memory, copies),
+			saved: newSavedBook(name, memory),
 		}
 		s.watchers.Store(name, w)
 		return supervisor.Config{

@@ -17,6 +17,11 @@ var (
 	metricRepaired = obs.Counter("millrace_pipeline_repaired_rows_total",
 		"Differing rows that repairs and their reloads have written to a target, or deleted there.",
 		"pipeline", "target", "effect")
+	metricSaved = obs.Gauge("millrace_pipeline_saved_rows",
+		"Rows that automatic work has deleted or overwritten in a target, and that the target still has in tables of saved rows.",
+		"pipeline", "target")
+	metricDoubted = obs.Gauge("millrace_pipeline_doubted_copies",
+		"Copies in a target that are known or suspected to differ from their source.", "pipeline", "target")
 	metricRetained = obs.Gauge("millrace_pipeline_retained_log_bytes",
 		"Size of the log that a PostgreSQL server keeps for a source that is paused, stopped or failed.",
 		"pipeline", "source")
@@ -42,9 +47,13 @@ func (s *Service) Collect(emit obs.Emit) {
 		for _, state := range pipelineStates {
 			emit(metricState, float64(count(state == status.State)), name, string(state))
 		}
-		asking := map[string]int{}
+		asking, doubted, saved := map[string]int{}, map[string]int{}, map[string]int64{}
 		for id, c := range o.copies {
 			asking[id.Target] += count(c.Phase == control.NeedsConfirmation)
+			doubted[id.Target] += count(c.IsWrong())
+		}
+		for _, table := range s.savedBookOf(name).show(p) {
+			saved[table.Target] += table.Rows
 		}
 		b := s.boardOf(name)
 		b.showRecentChecks(status.Tables, o.recordSources())
@@ -55,6 +64,8 @@ func (s *Service) Collect(emit obs.Emit) {
 			for _, target := range p.With(api.RoleTarget) {
 				totals := b.history.Totals[target.Part]
 				emit(metricConfirmations, float64(asking[target.Part]), name, target.Part)
+				emit(metricDoubted, float64(doubted[target.Part]), name, target.Part)
+				emit(metricSaved, float64(saved[target.Part]), name, target.Part)
 				emit(metricMissed, float64(totals.Missed), name, target.Part)
 				emit(metricRepaired, float64(totals.Written), name, target.Part, "written")
 				emit(metricRepaired, float64(totals.Deleted), name, target.Part, "deleted")

@@ -179,6 +179,8 @@ type Cluster interface {
 	KnowsOrders() bool
 	// KnowsContext is the same for the context of transactions.
 	KnowsContext() bool
+	// KnowsSavedRows is the same for the marks of changes, and for saved rows.
+	KnowsSavedRows() bool
 	// FunctionVersion identifies the code and settings that a function runs now, with those of its
 	// canary. It is empty for an unknown function.
 	FunctionVersion(name string) string

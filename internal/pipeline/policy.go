@@ -78,6 +78,8 @@ func (b *rulebook) rulesOf(id control.ID) copyRules {
 			rules.functions = append(rules.functions, function)
 		}
 	}
+	isHistory := func(t api.PipelineTarget) bool { return nameOf(t) == id.Target && t.Shape == "history" }
+	rules.policy.Saves = savesRows(b.Spec) && !slices.ContainsFunc(b.Spec.Targets, isHistory)
 	switch can := b.End(id.Target).AsTarget(); {
 	case can.Events:
 		rules.policy.Kind, rules.policy.Repairs = control.EventFeed, false

@@ -38,6 +38,7 @@ func (s *Service) Reload(ctx context.Context, name string) (*api.Pipeline, error
 	}
 	next := *p
 	c.action, c.changes, c.next = api.PlanReload, []api.KeyChange{{Key: "connectors"}}, &next
+	c.isUsersReload = true
 	o := s.observe(p)
 	c.broken, c.repaired = o.brokenParts(func(source Member) bool { return s.hasEmptyQueues(ctx, source) }), nil
 	cutOff, err := s.cutOffTargets(ctx, p)

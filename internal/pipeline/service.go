@@ -26,6 +26,8 @@ type Service struct {
 	Proofs func(pipeline string) []api.TableProof
 	// Comparisons returns the running ones. It is optional too.
 	Comparisons func(pipeline string) []api.RunningComparison
+	// Probe looks for emptied copies, and tells the supervisor. It is optional too.
+	Probe func(context.Context, *Pipeline, *supervisor.Supervisor)
 	// TakesTransactions asks the function in a step's keys for its kind. It is optional, like Proofs.
 	TakesTransactions func(ctx context.Context, keys map[string]string) (bool, error)
 	// SweepRates has the budgets of servers, as config.SweepRates returns them. It is optional, like Proofs.

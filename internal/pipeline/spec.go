@@ -185,6 +185,9 @@ func checkVerify(v *api.VerifySettings) error {
 	if every, err := time.ParseDuration(v.Every); v.Every != "" && v.Every != "off" && (err != nil || every <= 0) {
 		return invalid("verify.every", "write a duration such as 10m or 24h, or off")
 	}
+	if age, err := time.ParseDuration(v.SavedRows); v.SavedRows != "" && v.SavedRows != "off" && (err != nil || age <= 0) {
+		return invalid("verify.saved_rows", "write a duration such as 72h, or off")
+	}
 	if v.RowsPerSecond < 0 {
 		return invalid("verify.rows_per_second", "the limit cannot be negative")
 	}

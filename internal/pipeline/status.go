@@ -78,7 +78,7 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 	}
 	b.showRecentChecks(status.Tables, p.recordSources())
 	showWarnings(status, o.rewriteWarnings(b.allWarnings()))
-	status.Incidents = b.incidents()
+	status.Incidents, status.SavedRows = b.incidents(), s.savedBookOf(name).show(p)
 	for _, f := range s.heldBack(p) {
 		status.Notes = append(status.Notes, f.Message+" "+f.Fix)
 	}

@@ -19,6 +19,8 @@ import (
 const (
 	syncRound = time.Second
 	syncPoll  = 100 * time.Millisecond
+	// probeTime limits the look at the copies with which a wait begins.
+	probeTime = 5 * time.Second
 )
 
 // Sync asks the sources to write a token behind their committed changes, and waits a moment for it to reach all
@@ -26,6 +28,9 @@ const (
 func (s *Service) Sync(ctx context.Context, name string, token int64) (*api.PipelineSync, error) {
 	if token < 0 || token > time.Now().Add(24*time.Hour).UnixMilli() {
 		return nil, fault.New(fault.Invalid, "The token must be 0, or the token of an earlier response")
+	}
+	if token == 0 {
+		s.probeCopies(ctx, name)
 	}
 	var signalErr error
 	for deadline, signalled := time.Now().Add(syncRound), false; ; {
@@ -62,6 +67,16 @@ func (s *Service) Sync(ctx context.Context, name string, token int64) (*api.Pipe
 		if err := backoff.Sleep(ctx, syncPoll); err != nil {
 			return nil, err
 		}
+	}
+}
+
+// probeCopies finds the copies that somebody has emptied. A SQL sink does not notice that.
+func (s *Service) probeCopies(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
+	defer cancel()
+	p, err := s.Get(name)
+	if sup := s.fleet.Get(name); err == nil && sup != nil && s.Probe != nil {
+		s.Probe(ctx, p, sup)
 	}
 }
 

@@ -26,6 +26,7 @@ type watcher struct {
 	checks  Checks
 	log     *slog.Logger
 	board   *board
+	saved   *savedBook
 	// The fields below belong to the supervisor's lock.
 	rules  *rulebook
 	limits sweepLimits
@@ -48,11 +49,13 @@ func (w *watcher) Observe() (view control.View, revision string, exists bool) {
 			versions[function] = w.service.cluster.FunctionVersion(function)
 		}
 	}
+	allSave := w.service.cluster.KnowsSavedRows()
 	view = control.View{
 		Streams: o.streams(), Parts: o.parts(), Every: p.CompareEvery(), OrphanedGaps: w.orphanedGaps(o),
 		RowsPerSecond: w.limits.rowsPerSecond, Servers: w.limits.servers, AdaptsPause: p.Verify().Every == "",
 		Describe: func(id control.ID) (control.Policy, string, bool) {
 			r := rules.rulesOf(id)
+			r.policy.Saves = r.policy.Saves && allSave
 			var used []string
 			for _, function := range r.functions {
 				used = append(used, versions[function])
@@ -89,6 +92,7 @@ func (w *watcher) Record(changes []control.Transition) {
 			log.Info("a copy has a new phase")
 		}
 	}
+	w.noteSavedRows(changes)
 	w.board.record(w.rules.Pipeline, changes, time.Now())
 }
 

@@ -215,7 +215,7 @@ func (c *Comparison) recheck(ctx context.Context) (done bool, err error) {
 	}
 	if c.report.Moving += r.Moving; r.Complete {
 		c.rows.Store(r.Rows)
-		c.kept.add(keptRows{r.KeptMissing, r.KeptExtra, r.KeptChanged})
+		c.kept.add(r.kept)
 		return true, nil
 	}
 	c.kept.add(r.keptUpTo)

@@ -56,6 +56,8 @@ type Report struct {
 	// rowsUpTo counts the source's rows up to UpTo, and keptUpTo the kept ones.
 	rowsUpTo int64
 	keptUpTo keptRows
+	// kept has the counts of the whole report.
+	kept keptRows
 	// If the comparison has ended early, rowsBefore counts the copy's rows before the first difference,
 	// and rowsOpen those among Rows that have no result.
 	rowsBefore, rowsOpen int64

@@ -163,6 +163,9 @@ func (c *Comparison) settle(ctx context.Context, most int) error {
 
 // look reads suspects on both sides, the copy first: what it has can only be older than what the source has then.
 func (c *Comparison) look(ctx context.Context, list []*suspect) error {
+	if err := c.readKeptKeys(ctx); err != nil {
+		return err
+	}
 	keys := make([][]string, len(list))
 	for i, s := range list {
 		keys[i] = s.key

@@ -79,6 +79,8 @@ type Options struct {
 	KeepExtra, KeepChanged bool
 	// KeepMissing is the same for rows that only the source has.
 	KeepMissing bool
+	// Kept is a table with the keys of further such rows. It need not exist. Optional.
+	Kept *Place
 	// Strict reports kept and expired rows as differences, for a copy that must replace its source.
 	Strict bool
 	// Hidden leaves the values out of the report.
@@ -117,7 +119,9 @@ type Comparison struct {
 	differing int
 	suspects  map[string]*suspect
 	kept      keptRows
-	style     walkStyle
+	// keptKeys is nil until readKeptKeys has run.
+	keptKeys map[string]bool
+	style    walkStyle
 	// start is that of the present chunk.
 	start chunkStart
 	// settled is the end of the last look at the suspects.
@@ -152,7 +156,7 @@ func New(o Options) *Comparison {
 	}
 	if o.Strict {
 		o.KeepMissing, o.KeepExtra, o.KeepChanged = false, false, false
-		o.Format = Format{}
+		o.Format, o.Kept = Format{}, nil
 	}
 	return &Comparison{o: o, sums: !o.Exact, suspects: map[string]*suspect{}}
 }
@@ -183,7 +187,7 @@ func (c *Comparison) Run(ctx context.Context) (*Report, error) {
 	}
 	end := c.firstOpen()
 	c.report.Complete, c.report.UpTo, c.report.rowsUpTo = err == nil, end.after, end.rows
-	c.report.keptUpTo = end.kept
+	c.report.keptUpTo, c.report.kept = end.kept, c.kept
 	c.report.KeptMissing, c.report.KeptExtra, c.report.KeptChanged = c.kept.missing, c.kept.extra, c.kept.changed
 	switch {
 	case err == nil:

@@ -2,9 +2,11 @@ package control
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 // ID names the copy of a table. Source and Target are names in the pipeline's definition. An ID with
@@ -66,6 +68,8 @@ const (
 	UserReload Cause = "user-reload"
 	// UserSkip means that a user has skipped a change on its way to the copy.
 	UserSkip Cause = "user-skip"
+	// Doubted means that nothing but the copy's Doubts speaks against it.
+	Doubted Cause = "doubted"
 )
 
 // Question says why a copy needs a confirmation.
@@ -81,6 +85,12 @@ const (
 	Uncounted Question = "uncounted"
 	// KeptBefore means that a user has kept changed rows, which would hide the changes of a new gap.
 	KeptBefore Question = "kept-before"
+	// Unproven means that no comparison can end the copy's Doubts.
+	Unproven Question = "unproven"
+	// Unsaved means that a repair would delete rows without saving them.
+	Unsaved Question = "unsaved"
+	// Displaced means that much of the copy was replaced while a question was open. The rows are saved.
+	Displaced Question = "displaced"
 )
 
 // Copy is the state of one table in one target. Later releases read its JSON: only add fields.
@@ -91,6 +101,12 @@ type Copy struct {
 	// Order is the open order, if its ID is not 0.
 	Order Order `json:"order,omitzero"`
 	Kept  Kept  `json:"kept,omitzero"`
+	// Doubts outlast each Recovery that has proved nothing.
+	Doubts Doubts `json:"doubts,omitzero"`
+	// NewSource means that the copy has not been equal since it got another source connector.
+	NewSource bool `json:"new_source,omitempty"`
+	// SavedBefore is TableFacts.Saved from the time when the copy had no Cause.
+	SavedBefore int64 `json:"saved_before,omitempty"`
 	// Retains means that the latest comparison has seen extra rows which the copy is meant to have, as
 	// behind a step that drops deletes.
 	Retains bool `json:"retains,omitempty"`
@@ -159,12 +175,31 @@ type Recovery struct {
 	Failures int `json:"failures,omitempty"`
 	// FailedRepairs counts the repairs that an error has ended.
 	FailedRepairs int `json:"failed_repairs,omitempty"`
+	// KeepsKeys means that the repairs carry out the answer Keep: they note the differing rows as kept.
+	KeepsKeys bool `json:"keeps_keys,omitempty"`
+	// FirstRepair is the ID of the first repair. It identifies the incident of all of them.
+	FirstRepair uint64 `json:"first_repair,omitempty"`
 	// Interrupted is the routine order that continues after a successful repair with AfterCheck.
 	Interrupted Order `json:"interrupted,omitzero"`
 }
 
 // IsWrong reports whether the copy is known or suspected to differ from its source.
-func (c Copy) IsWrong() bool { return c.Cause != "" || c.Damage != Intact }
+func (c Copy) IsWrong() bool { return c.Cause != "" || c.Damage != Intact || c.Doubts.Any() }
+
+// RepairMark returns the mark for the rows of the copy's present repair.
+func (c Copy) RepairMark() guard.Mark {
+	mark := guard.Mark{Incident: fmt.Sprint("repair-", cmp.Or(c.FirstRepair, c.Order.ID))}
+	if c.InGap() {
+		mark.Incident = c.Gap
+	}
+	switch {
+	case c.KeepsKeys:
+		mark.By = guard.ByKeep
+	case c.Answer == Confirm:
+		mark.By = guard.ByUser
+	}
+	return mark
+}
 
 // InGap reports whether the copy may still lack the changes of its source's gap.
 func (c Copy) InGap() bool { return c.Cause == LostLog || c.Cause == LostRecords }
@@ -174,12 +209,16 @@ func (c Copy) AwaitsUser() bool { return c.Phase == NeedsConfirmation || c.Phase
 
 // Kept has the kinds of rows that a user has chosen to keep. They are no difference.
 type Kept struct {
+	// Keys means that the sink knows kept rows by their keys, and protects them itself. Extra and
+	// Changed cover all rows of their kind. They serve the copies whose rows no repair can name.
+	Keys    bool `json:"keys,omitempty"`
 	Extra   bool `json:"extra,omitempty"`
 	Changed bool `json:"changed,omitempty"`
 }
 
-func (k Kept) union(other Kept) Kept {
-	return Kept{Extra: k.Extra || other.Extra, Changed: k.Changed || other.Changed}
+// Union returns the kinds that either has.
+func (k Kept) Union(other Kept) Kept {
+	return Kept{Keys: k.Keys || other.Keys, Extra: k.Extra || other.Extra, Changed: k.Changed || other.Changed}
 }
 
 // Action is the kind of an order.

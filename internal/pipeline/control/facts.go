@@ -29,6 +29,8 @@ type Policy struct {
 	Compares bool
 	// Repairs allows Millrace to correct a difference or damage by itself. It always closes gaps.
 	Repairs bool
+	// Saves means that the sink saves the rows that it replaces, and can keep rows by their keys.
+	Saves bool
 	// Stateful means that a step keeps state of the table, which only a reload renews.
 	Stateful bool
 	// Group is the same for the tables of a stream that joins or sums connect, and otherwise empty. The
@@ -105,6 +107,9 @@ type TableFacts struct {
 	Queued bool
 	// Parked means that changes of the table wait for a step that has failed.
 	Parked bool
+	// Saved counts the saved rows of all incidents. Saving means that some have no count yet.
+	Saved  int64
+	Saving bool
 	// Version identifies the functions on the table's way, or is empty if there are none.
 	Version string
 }
@@ -152,6 +157,8 @@ type Input struct {
 	// Doubted asks for a comparison that begins after this time. A copy that awaits a user needs none
 	// if one has ended since.
 	Doubted time.Time
+	// RowsGone raises that doubt.
+	RowsGone bool
 }
 
 // Request is a user's command for a copy.
@@ -185,6 +192,7 @@ const (
 	// Empty means that a copy with LostRecords has no rows, so it was not compared.
 	Empty
 	// Unknown means that the table cannot be compared, as behind a function that is not deterministic.
+	// It may come with the counts of a comparison that has left that function out.
 	Unknown
 	// Omitted means that the user has excluded the table, or that the job compares nothing.
 	Omitted
@@ -243,6 +251,8 @@ type Difference struct {
 	Truncated bool `json:"truncated,omitempty"`
 	// ByKeys means that a Repair can move these rows.
 	ByKeys bool `json:"by_keys,omitempty"`
+	// Unsaved means that such a Repair deletes in the target itself, so that no sink saves the rows.
+	Unsaved bool `json:"unsaved,omitempty"`
 	// Summary is a text for users. It is never empty, and has no keys.
 	Summary string `json:"summary"`
 }

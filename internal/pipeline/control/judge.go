@@ -10,8 +10,8 @@ import (
 const (
 	// failuresMax is the number of failed comparisons or repairs after which another attempt is futile.
 	failuresMax = 3
-	// busyRows is the number of rows that may always be overwritten after a lost log. All rows of a
-	// small table, such as one of counters, can change during any outage.
+	// busyRows is the number of rows that may always be overwritten after a lost log, or if they are
+	// saved. All rows of a small table, such as one of counters, can change during any outage.
 	busyRows = 100
 	// A reload is cheaper than a long repair of more than one row in reloadShare.
 	reloadShare = 4
@@ -54,6 +54,7 @@ func (j judge) takeJob() {
 		return
 	}
 	j.clearDoubts()
+	c.Doubts = c.Doubts.after(o)
 	c.SkipsRest = o.Verdict == Failed || o.Verdict == Omitted
 	c.Order, c.Compared, c.Skipped = Order{}, j.now, o.Verdict == Busy
 	if rows := o.Repaired.Total(); rows > 0 {
@@ -84,6 +85,8 @@ func (j judge) takeJob() {
 	case o.Verdict == Unknown && c.Question == Uncounted && c.Answer == "": // no comparison will ever count
 		c.Question = ""
 		j.treatUncompared()
+	case o.Verdict == Unknown && c.Doubts.RowsGone && j.isEmpty() && !c.Reloaded && c.Question != NewFunction:
+		j.reload()
 	case o.Verdict == Different:
 		j.treatDifference()
 	case o.Verdict == Equal:
@@ -116,13 +119,26 @@ func (j judge) clearDoubts() {
 	}
 }
 
+// isEmpty reports whether a comparison has found rows at the source, and none in the copy.
+func (j judge) isEmpty() bool { return j.outcome.Found.Missing > 0 && j.outcome.Found.CopyRows == 0 }
+
+// hasDisplaced reports whether an open question must stay, because its rows have been replaced
+// instead of coming back to the source. rest counts those that still differ.
+func (j judge) hasDisplaced(rest int64) bool {
+	c := j.c
+	isOpen := c.Answer == "" && (c.Question == DeletesMuch || c.Question == OverwritesMuch || c.Question == Displaced)
+	displaced := j.facts.Saved - c.SavedBefore
+	return isOpen && (j.facts.Saving || displaced > 0 && guard.Exceeds(displaced+rest, j.facts.Rows))
+}
+
 func (j judge) treatEqual() {
 	c, o := &j.c, j.outcome
+	c.Kept.Keys = o.Kept.Keys
 	if o.Complete && !o.Narrowed {
-		c.Version = j.facts.Version
+		c.Version, c.NewSource = j.facts.Version, false
 		hasKeptValues := o.Kept.Changed || c.Renumbers && o.Kept.Extra
 		if j.facts.Damage != Withheld { // otherwise the sink's question would return
-			c.Kept = Kept{Extra: c.Kept.Extra && o.Kept.Extra, Changed: c.Kept.Changed && hasKeptValues}
+			c.Kept.Extra, c.Kept.Changed = c.Kept.Extra && o.Kept.Extra, c.Kept.Changed && hasKeptValues
 		}
 	}
 	if c.Damage == Withheld && c.Found.Exists() { // the rows are back, so another reload can end the question
@@ -131,6 +147,8 @@ func (j judge) treatEqual() {
 	c.Found = Difference{}
 	isUnproven := c.InGap() && !o.Complete
 	switch {
+	case j.hasDisplaced(0):
+		j.ask(Displaced)
 	case c.Damage == Withheld && c.Reloaded: // the sink counts rows that the comparison does not
 		j.ask(DeletesMuch)
 	case c.NeedsReload || isUnproven && !c.Reloaded:
@@ -195,13 +213,19 @@ func (j judge) treatDifference() {
 	// Rows that survive their deletes may be meant to: a step can drop deletes.
 	isWorthReload := c.Answer == Confirm || c.InGap() || found.Extra == 0 && j.facts.Rows <= reloadRowsMax
 	isLong := found.Truncated && found.SourceRows < reloadShare*(c.Repaired.Total()+found.Total())
-	prefersReload := (isLong || c.NeedsReload) && !c.Kept.union(j.facts.GroupKept).Changed
+	prefersReload := (isLong || c.NeedsReload) && !c.Kept.Union(j.facts.GroupKept).Changed
 	question := j.question(hadNoEffect)
 	asksAlready := c.Phase == NeedsConfirmation && question != ""
 	sumsKeptRows := j.policy.IsSum && j.facts.GroupKept.Extra && !c.Kept.Changed
 	switch {
 	case sumsKeptRows:
 		c.Phase, c.Kept = Suspect, Kept{Extra: true, Changed: true}
+	case c.KeepsKeys && (hadNoEffect || !found.ByKeys || c.Reloaded): // the sink cannot keep them
+		c.Phase, c.KeepsKeys, c.LastRepair = Suspect, false, 0
+		j.keepKinds()
+	case c.KeepsKeys && !j.outcome.Preliminary:
+		c.Phase = Repairing
+		j.order(Repair)
 	case j.isRetryDue():
 		j.retryRepair()
 	case c.Damage != Withheld && (!j.mayWrite() || c.Unrepaired):
@@ -258,8 +282,9 @@ func (j judge) question(hadNoEffect bool) Question {
 	}
 	rows, copyRows = rows.plus(c.Recent.Repairs), copyRows+c.Recent.Repairs.Extra
 	// The log has asked for the values that a target has missed or lost.
-	isLogged := (c.Cause == LostRecords || c.Cause == TargetDamaged) && c.Question == ""
-	isOrdinary := isLogged || c.Cause == LostLog && c.Question == "" && rows.Changed < busyRows
+	isLogged := (c.Cause == LostRecords || c.Cause == TargetDamaged) && !c.NewSource
+	isFew := (c.Cause == LostLog || c.NewSource || j.policy.Saves) && rows.Changed < busyRows
+	isOrdinary := c.Question == "" && (isLogged || isFew)
 	switch {
 	case c.Answer == Confirm:
 		return ""
@@ -271,6 +296,10 @@ func (j judge) question(hadNoEffect bool) Question {
 		return NewFunction
 	case c.Found.Changed > 0 && !isOrdinary && guard.Exceeds(rows.Changed+rows.Extra, copyRows):
 		return OverwritesMuch
+	case c.Found.Unsaved:
+		return Unsaved
+	case j.hasDisplaced(c.Found.Extra + c.Found.Changed):
+		return Displaced
 	}
 	return ""
 }
@@ -278,7 +307,7 @@ func (j judge) question(hadNoEffect bool) Question {
 // reload chooses a reload, unless it would write rows that must stay as they are.
 func (j judge) reload() {
 	c := &j.c
-	keepsChanged := c.Kept.union(j.facts.GroupKept).Changed
+	keepsChanged := c.Kept.Union(j.facts.GroupKept).Changed
 	mayLackRows := j.outcome.Verdict != Equal && j.facts.Damage != Withheld
 	switch {
 	case keepsChanged && (j.outcome.Verdict == Different || mayLackRows):
@@ -302,6 +331,6 @@ func (j judge) giveUp() {
 	c := &j.c
 	c.Recovery = Recovery{Cause: Differs, Found: c.Found, LastRepair: c.Found.Total(), Unrepaired: true}
 	c.Retry = Backoff{Until: j.now.Add(recheckEvery), Pause: recheckEvery}
-	c.Hindered = c.Kept.Changed || j.facts.GroupKept != Kept{}
+	c.Hindered = c.Kept.Changed || j.facts.GroupKept.Extra || j.facts.GroupKept.Changed
 	c.Phase, c.Backoff = Differing, c.Backoff.next(j.now)
 }

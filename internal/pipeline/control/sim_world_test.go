@@ -218,7 +218,7 @@ func (s *sim) compare(t *simTarget, table string, kept Kept) (o Outcome, keys []
 		case has == want:
 			continue
 		case isExtra && kept.Extra, isChanged && kept.Changed:
-			o.Kept = o.Kept.union(Kept{Extra: isExtra, Changed: isChanged})
+			o.Kept = o.Kept.Union(Kept{Extra: isExtra, Changed: isChanged})
 			continue
 		case isExtra:
 			found.Extra++

@@ -1,7 +1,7 @@
 package control
 
-// A copy counts as wrong from a user's skip until its next comparison. If that can prove nothing, the
-// user's decision stands: a reload would stop at the failing row again, or repeat paid calls.
+// A user's skip raises a doubt. Millrace does not reload the table for it, because a reload would stop
+// at the failing row again, or repeat paid calls.
 
 // followSkip starts the recovery for a skip. Other work ends first, because it may have passed the
 // row already.
@@ -9,6 +9,7 @@ func (s *step) followSkip() {
 	c := &s.c
 	if c.SkipPending && c.Cause == "" {
 		c.Recovery, c.SkipPending = Recovery{Cause: UserSkip}, false
+		c.Doubts.Skipped, c.Doubts.Examined = true, false
 		s.restart()
 	}
 	if c.Cause == UserSkip && c.Phase == Suspect && !c.Reloaded { // its next comparison covers both skips

@@ -29,11 +29,13 @@ func Step(c Copy, policy Policy, facts Facts, now time.Time) (Copy, Order) {
 	s.withdrawOrder()
 	checker{&s}.follow()
 	s.finishOrder()
+	s.noteLoss()
 	s.followRequest()
 	s.withdrawConfirmation()
 	if s.c.Phase != Gone {
 		s.followDamage()
 		s.followSkip()
+		s.followDoubts()
 		s.issueOrder()
 		s.showTableState()
 	}
@@ -69,7 +71,7 @@ func (s *step) followConnectors() {
 		c.Loads, c.Damage, c.Compared = Loads{}, Intact, time.Time{}
 	}
 	if c.Connectors.Source != s.facts.Connectors.Source { // a user has reloaded the whole pipeline
-		c.Kept = Kept{}
+		c.Kept, c.NewSource = Kept{Keys: c.Kept.Keys}, c.Connectors.Source != "" && s.policy.Kind == TableCopy
 	}
 	c.Connectors, c.Recent = s.facts.Connectors, Recent{}
 }
@@ -83,7 +85,11 @@ func (s *step) followSink() {
 	if f.Running {
 		c.Damage = f.Damage
 	}
-	if c.Damage == Withheld && c.Kept.union(f.GroupKept).Changed {
+	hasNewGap := f.Gap.ID != "" && f.Gap.ID != c.Gap
+	if f.Running && f.State == TableStreaming && !c.IsWrong() && !hasNewGap {
+		c.SavedBefore = f.Saved
+	}
+	if c.Damage == Withheld && c.Kept.Union(f.GroupKept).Changed {
 		c.Damage = Intact // only a reload could tell the sink the answer, and it would overwrite rows
 	}
 	switch {
@@ -144,7 +150,7 @@ func (s *step) followGap() {
 		next.Cause, next.NeedsReload = LostLog, next.NeedsReload || s.policy.Stateful
 	}
 	if c.Kept.Changed {
-		next.Question, c.Kept, c.Retains = KeptBefore, Kept{}, false
+		next.Question, c.Kept, c.Retains = KeptBefore, Kept{Keys: c.Kept.Keys}, false
 	}
 	c.Phase, c.Recovery = Suspect, next
 }
@@ -191,7 +197,7 @@ func (s *step) finishOrder() {
 func (s *step) finishReload() {
 	c := &s.c
 	c.Version, c.Order = c.Order.Version, Order{}
-	c.NeedsReload, c.Reloaded, c.SkipsRest = false, true, true
+	c.NeedsReload, c.Reloaded, c.SkipsRest, c.Doubts = false, true, true, Doubts{}
 	if c.Cause == TargetDamaged {
 		c.Backoff = c.Backoff.next(s.now)
 	}
@@ -212,7 +218,7 @@ func (s *step) followRequest() {
 	}
 	switch request := s.facts.Request; {
 	case request == Skip:
-		c.SkipPending = s.policy.Kind == TableCopy && s.policy.Compares
+		c.SkipPending = s.policy.Kind == TableCopy
 	case request == ReloadTable:
 		c.SkipPending = false
 		if c.Kept != (Kept{}) { // the latest result counts rows as kept
@@ -228,18 +234,42 @@ func (s *step) followRequest() {
 			s.restart()
 		}
 	case request == Confirm && c.AwaitsUser():
+		c.NeedsReload = c.NeedsReload || c.Question == Unproven
 		s.answer(Confirm)
+	case request == Keep && c.Phase == NeedsConfirmation && c.Question == Unproven:
+		c.Doubts = Doubts{}
+		s.settle()
+	case request == Keep && c.Phase == NeedsConfirmation && s.canKeepKeys():
+		c.Doubts = Doubts{}
+		s.answer(Keep)
+		c.KeepsKeys = true
 	case request == Keep && c.Phase == NeedsConfirmation && s.policy.Kind == TableCopy:
-		isUncounted := c.Question == Uncounted || c.Question == KeptBefore
-		all := isUncounted || s.hasNewFunction() || c.Renumbers
-		c.Kept = c.Kept.union(Kept{
-			Extra: all || c.Found.Extra > 0 || c.Damage == Withheld, Changed: all || c.Found.Changed > 0,
-		})
-		c.Version = s.facts.Version
-		// The reload tells the sink, which then spares the rows in the source's own reloads too.
-		c.NeedsReload = c.NeedsReload || !c.Kept.Changed
+		c.Doubts = Doubts{}
+		s.keepKinds()
 		s.answer(Keep)
 	}
+}
+
+// canKeepKeys reports whether a repair can name all rows of the question. The results of joins, sums
+// and steps with state follow other rows than their own.
+func (s *step) canKeepKeys() bool {
+	c, p := s.c, s.policy
+	isCounted := c.Question == DeletesMuch || c.Question == OverwritesMuch || c.Question == Displaced
+	hasKeys := c.Found.ByKeys && !c.Found.Unsaved || c.Question == Displaced && !c.Found.Exists()
+	return p.Saves && p.Group == "" && !p.Stateful && isCounted && hasKeys && !s.hasNewFunction()
+}
+
+// keepKinds keeps all rows of the kinds that the question is about.
+func (s *step) keepKinds() {
+	c := &s.c
+	isUncounted := c.Question == Uncounted || c.Question == KeptBefore
+	all := isUncounted || s.hasNewFunction() || c.Renumbers
+	c.Kept = c.Kept.Union(Kept{
+		Extra: all || c.Found.Extra > 0 || c.Damage == Withheld, Changed: all || c.Found.Changed > 0,
+	})
+	c.Version = s.facts.Version
+	// The reload tells the sink, which then spares the rows in the source's own reloads too.
+	c.NeedsReload = c.NeedsReload || !c.Kept.Changed
 }
 
 func (s *step) answer(answer Request) {
@@ -272,7 +302,7 @@ func (s *step) followDamage() {
 		return
 	}
 	isWorthReload := c.Damage == Exposed || f.State == TableSuspended || f.Rows <= reloadRowsMax
-	isAllowed := s.policy.Repairs && !c.Kept.union(f.GroupKept).Changed
+	isAllowed := s.policy.Repairs && !c.Kept.Union(f.GroupKept).Changed
 	isDue := s.isReady() && !s.now.Before(c.Backoff.Until)
 	if !isWorthReload || !isAllowed || !isDue {
 		return
@@ -320,7 +350,7 @@ func (s *step) issueReplacement() {
 
 func (s *step) issueReload() {
 	c := &s.c
-	kept := c.Kept.union(s.facts.GroupKept)
+	kept := c.Kept.Union(s.facts.GroupKept)
 	if kept.Changed { // a user has kept rows of the group while this reload was waiting
 		s.restart()
 		return
@@ -417,6 +447,9 @@ func (s *step) hasNewFunction() bool { return s.c.Version != s.facts.Version }
 
 func (s *step) order(action Action) {
 	s.c.Order = Order{ID: s.facts.NextID, Action: action, Issued: s.now, Version: s.facts.Version}
+	if action == Repair {
+		s.c.FirstRepair = cmp.Or(s.c.FirstRepair, s.c.Order.ID)
+	}
 }
 
 // restart withdraws the open order. A recovery then continues with a comparison.

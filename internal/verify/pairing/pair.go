@@ -62,6 +62,13 @@ func (p *Pair) setCopy(schema, table string) {
 	}
 }
 
+// Beside returns another table in the copy's schema, with the rows of the same shard.
+func (p *Pair) Beside(table string) *verify.Place {
+	place := p.To.place(p.Copy.Schema, table, table)
+	place.Filters = p.Copy.Filters[:len(p.Copy.Filters)-len(p.To.Copies.Current)]
+	return &place
+}
+
 // UseCopy replaces the copy by the one that a user has named, as table or schema.table.
 func (p *Pair) UseCopy(name string) {
 	if schema, table, ok := strings.Cut(name, "."); ok && p.To.DB != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/internal/verify/derive"
@@ -223,7 +224,8 @@ func (s *session) compareCopy(ctx context.Context, a *attempt, copied *pairing.P
 		return s.run(ctx, a, copied.Through(d), plan, halted != nil)
 	})
 	r := c.Report
-	a.OnlyChanges, a.kept = r.Limited, control.Kept{Extra: r.KeptExtra > 0, Changed: r.KeptChanged > 0}
+	keptExtra, keptChanged := r.KeptByKind()
+	a.OnlyChanges, a.kept = r.Limited, control.Kept{Keys: r.KeptByKey() > 0, Extra: keptExtra > 0, Changed: keptChanged > 0}
 	a.KeptRows = r.KeptExtra + r.KeptChanged + r.KeptMissing
 	a.found = control.Difference{
 		Counts:   control.Counts{Missing: r.Missing, Extra: r.Extra, Changed: r.Changed},
@@ -236,6 +238,8 @@ func (s *session) compareCopy(ctx context.Context, a *attempt, copied *pairing.P
 	if a.from != nil {
 		a.Rows, a.AsOfUnixMS = a.Rows+a.from.Rows, a.from.AsOfUnixMS
 		a.found.CopyRows += a.from.Rows
+		state, _ := s.control(p.id)
+		a.kept.Keys = a.kept.Keys || state.Kept.Keys // they may lie in the earlier part
 	}
 	if a.judge(r, err); err != nil {
 		a.Reason = s.explain(errors.New(a.Reason))
@@ -312,6 +316,7 @@ func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan col
 		Marks: cmp.Or(s.marks, marksNeeded), Most: s.differencesMax, Strict: s.strict,
 		KeepExtra: state.Kept.Extra && !s.strict, KeepChanged: state.Kept.Changed && !s.strict,
 	})
+	o.Kept = p.Beside(guard.KeptName(p.Copy.Table))
 	if nameOf(p.Table) == a.pair.id.table {
 		o.Repaired, o.Only = s.repaired, s.changes[a.pair.id].only()
 		o.KeysOnly, o.SourceReads = s.keysOnly, s.sourceReads

@@ -6,7 +6,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/verify/pairing"
 )
 
@@ -38,7 +37,7 @@ func (s *session) compareCreated(ctx context.Context, a *attempt) {
 func (a *attempt) include(name string, b *attempt) {
 	a.Created, a.Rows = append(a.Created, name), a.Rows+b.Rows
 	a.KeptRows += b.KeptRows
-	a.kept = control.Kept{Extra: a.kept.Extra || b.kept.Extra, Changed: a.kept.Changed || b.kept.Changed}
+	a.kept = a.kept.Union(b.kept)
 	for _, column := range b.Excluded {
 		a.Excluded = append(a.Excluded, name+"."+column)
 	}

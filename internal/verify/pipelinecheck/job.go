@@ -173,7 +173,7 @@ func (r *jobRun) complete(ctx context.Context, task control.Task, found result) 
 // rows, and continues the comparison where the last one has stopped.
 func (r *jobRun) repairRounds(ctx context.Context, task control.Task, found result) {
 	for follows := true; follows && r.job.Clear(ctx, task); {
-		done, err := r.repair(ctx, found.pair, found)
+		done, err := r.repair(ctx, found, task.RepairMark())
 		if err != nil {
 			r.cluster.Log.Warn("cannot repair a copy", "connector", found.Sink, "table", found.Table, "err", r.explain(err))
 			r.failure = fmt.Errorf("cannot repair table %s: %w", found.Table, err)
@@ -224,10 +224,11 @@ func (s *session) describe(ctx context.Context, r result, o *control.Outcome) {
 	o.Renumbers = r.pair.err == nil && len(r.pair.Key()) == 0 && r.pair.source.Config[connectors.CompleteChangesKey] != ""
 	switch r.Result {
 	case api.ProofUnknown:
-		o.Verdict = verdicts[r.cause]
+		o.Verdict, o.Found = verdicts[r.cause], r.found
 	case api.ProofDifferent:
 		o.Verdict, o.Found = control.Different, r.found
 		o.Found.Summary, o.Found.ByKeys = r.Reason, canRepair(r.pair, r)
+		o.Found.Unsaved = o.Found.ByKeys && r.report == nil
 	default:
 		o.Verdict, o.Complete = control.Equal, r.Result == api.ProofEqual && s.covers(ctx, r)
 	}

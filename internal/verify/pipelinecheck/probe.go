@@ -10,7 +10,9 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/supervisor"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -72,6 +74,11 @@ func (p *probe) showsLoss(before *probe) bool {
 	return p.Storage != before.Storage || before.Rows > 0 && p.Rows <= before.Rows/2
 }
 
+// showsEmptying is showsLoss without the causes that are ordinary: many deletes, or a rewrite of the table.
+func (p *probe) showsEmptying(before *probe) bool {
+	return before.Rows > 0 && (p.Rows == 0 || p.Storage != before.Storage && p.Rows <= before.Rows/2)
+}
+
 // replaces reports whether p is worth storing. Small changes of the size are not.
 func (p *probe) replaces(before *probe) bool {
 	return p != nil && (before == nil || p.showsLoss(before) || p.Rows > before.Rows+before.Rows/4)
@@ -122,6 +129,17 @@ func (w upkeep) probeCopies(ctx context.Context) {
 	}
 }
 
+// Probe probes the copies of a pipeline once, so that a wait does not succeed on an emptied one.
+func (s *Service) Probe(ctx context.Context, p *pipeline.Pipeline, sup *supervisor.Supervisor) {
+	w := upkeep{Service: s, pipeline: p, supervisor: sup}
+	for _, target := range p.With(api.RoleTarget) {
+		if e := (&prober{target: target}); wanted(target) && p.Verify().Every != "off" {
+			w.probeTarget(ctx, e)
+			e.close()
+		}
+	}
+}
+
 // probeTarget screens a target's copies, and reports whether its connection is worth keeping.
 func (w upkeep) probeTarget(ctx context.Context, e *prober) bool {
 	var ids []tableID
@@ -168,7 +186,7 @@ func (w upkeep) probeEach(ctx context.Context, e *prober, known map[tableID]*pro
 		}
 		w.update(w.pipeline.Spec.Name, id, func(e *entry) { e.Probe = now })
 		if now.showsLoss(before) {
-			w.supervisor.Tell(copyOf(w.pipeline, id), control.Input{Doubted: time.Now()})
+			w.supervisor.Tell(copyOf(w.pipeline, id), control.Input{Doubted: time.Now(), RowsGone: now.showsEmptying(before)})
 		}
 	}
 }

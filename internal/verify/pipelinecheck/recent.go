@@ -311,7 +311,7 @@ func (k *keyRound) reportDifference(ctx context.Context, found result, o control
 	if !follows || !r.job.Clear(ctx, task) {
 		return
 	}
-	done, err := r.repair(ctx, found.pair, found)
+	done, err := r.repair(ctx, found, task.RepairMark())
 	if err != nil {
 		r.cluster.Log.Warn("cannot repair a copy", "connector", found.Sink, "table", found.Table, "err", r.explain(err))
 		r.job.Report(task, control.Outcome{Verdict: control.RepairFailed, Check: o.Check})

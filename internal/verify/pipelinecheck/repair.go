@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 // requestsAhead is the number of requests between two waits for the target. Sources queue 64.
@@ -24,11 +25,11 @@ func canRepair(p *pair, r result) bool {
 }
 
 // repair moves the rows that a comparison has found to differ, and no others.
-func (s *session) repair(ctx context.Context, p *pair, r result) (done control.Counts, err error) {
-	if r.report != nil {
+func (s *session) repair(ctx context.Context, r result, mark guard.Mark) (done control.Counts, err error) {
+	if p := r.pair; r.report != nil {
 		keys, extra := r.report.RepairKeys(p.Key())
 		s.announce(fmt.Sprintf("repairing %d rows of %s", len(keys), p.id.table))
-		return r.found.Counts, s.reread(ctx, p, keys, extra)
+		return r.found.Counts, s.reread(ctx, p, keys, extra, mark)
 	}
 	// No record of the source leads to an extra row of a table that a function creates, so a reload
 	// would leave it.
@@ -42,11 +43,12 @@ func (s *session) repair(ctx context.Context, p *pair, r result) (done control.C
 
 // reread has the source write the rows with some keys for a pair's sink, and waits until they have
 // arrived. The first keys, as many as extra, get a delete.
-func (s *session) reread(ctx context.Context, p *pair, keys [][][]byte, extra int) error {
+func (s *session) reread(ctx context.Context, p *pair, keys [][][]byte, extra int, mark guard.Mark) error {
 	for group := range slices.Chunk(keys, requestsAhead*connectors.RepairKeysMax) {
 		for part := range slices.Chunk(group, connectors.RepairKeysMax) {
 			request := connectors.RepairRequest{
 				Table: p.id.table, Columns: p.Key(), Keys: part, Deletes: min(extra, len(part)), For: p.id.sink,
+				Mark: mark.String(),
 			}
 			if err := s.signal(ctx, p.id.source, connectors.RepairSignal, request); err != nil {
 				return err

@@ -1,0 +1,165 @@
+package pipeline
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/pipeline/supervisor"
+)
+
+const (
+	// discardRetry is the pause after a sink has failed to drop saved rows.
+	discardRetry = time.Minute
+	// discardTime limits the wait for a sink that drops saved rows.
+	discardTime = 30 * time.Second
+	// provenEvery repeats the list of proven copies, which a restarted sink has lost.
+	provenEvery = 5 * time.Second
+)
+
+// savedKeeper is the chore that records, announces and expires a pipeline's saved rows.
+type savedKeeper struct {
+	*watcher
+	// checked is the Index of the pipeline whose masks the history has.
+	checked uint64
+	// told is the time of the last list of proven copies.
+	told time.Time
+	// failed has the time of each target's latest failure.
+	failed map[string]time.Time
+}
+
+func (k *savedKeeper) run(ctx context.Context, sup *supervisor.Supervisor, o observation) {
+	now := time.Now()
+	k.followReports(o)
+	k.noteMasks(o, now)
+	k.announce(o.Pipeline, now)
+	tells := now.Sub(k.told) >= provenEvery
+	if tells {
+		k.told = now
+	}
+	var problems []api.PipelineProblem
+	for _, sink := range o.With(api.RoleTarget) {
+		if can := sink.AsTarget(); can.Events || can.Log || !o.runs(sink) || o.CutOver {
+			continue
+		}
+		if tells {
+			k.tellProven(ctx, sup, o, sink)
+		}
+		if now.Sub(k.failed[sink.Part]) >= discardRetry {
+			k.discardDue(ctx, o, sink)
+		}
+		if _, hasFailed := k.failed[sink.Part]; hasFailed {
+			problems = append(problems, k.exposedRows(sink)...)
+		}
+	}
+	k.board.setWarnings(savedChore, problems)
+}
+
+// followReports copies the sinks' reports to the book.
+func (w *watcher) followReports(o observation) {
+	for _, sink := range o.With(api.RoleTarget) {
+		report, isComplete := o.savedReport(sink)
+		w.saved.follow(sink, report.Tables, isComplete)
+	}
+}
+
+// noteMasks marks the entries from before a new mask.
+func (k *savedKeeper) noteMasks(o observation, now time.Time) {
+	var h history
+	k.board.locked(func() { h.Masks = k.board.history.Masks })
+	isRecent := func(m maskStep) bool { return m.AddedUnixMS > 0 }
+	hasRecent := slices.ContainsFunc(slices.Concat(slices.Collect(maps.Values(h.Masks))...), isRecent)
+	if !hasRecent && k.checked == o.Index {
+		return
+	}
+	k.checked = o.Index
+	h.followMasks(o, now)
+	k.board.changeHistory(func(stored *history) { stored.Masks = h.Masks })
+	isOlder := func(e savedEntry) bool { return h.isMaskedSince(e.Target, e.Table, e.BeganUnixMS) }
+	k.saved.change(isOlder, func(e *savedEntry) { e.Masked = true })
+	// Nothing can drop the tables in a target that has left the pipeline.
+	k.saved.remove(func(e savedEntry) bool { return o.End(e.Target).Name == "" })
+}
+
+// announce adds an incident for each table that has got its first count.
+func (k *savedKeeper) announce(p *Pipeline, now time.Time) {
+	isNew := func(e savedEntry) bool { return !e.Announced && !e.Masked && e.Rows > 0 }
+	for _, e := range k.saved.change(isNew, func(e *savedEntry) { e.Announced = true }) {
+		message := fmt.Sprintf("Millrace has saved former rows of table %s in %s (rows: %d). To put them back, run %s",
+			e.Table, e.Name, e.Rows, shell.Command("millrace pipeline undo", p.Spec.Name)+" --incident "+e.Incident)
+		k.board.changeHistory(func(h *history) { h.note(api.IncidentRowsSaved, e.Target, e.Table, message, now) })
+	}
+}
+
+// tellProven tells a sink which of its copies have left a gap that is still open for others.
+func (k *savedKeeper) tellProven(ctx context.Context, sup *supervisor.Supervisor, o observation, sink Member) {
+	gaps := map[string]string{}
+	for _, source := range o.With(api.RoleSource) {
+		if gap := GapOf(o.reports[source.Name].Tasks, sink.Name); gap.ID != "" {
+			gaps[source.Part] = gap.ID
+		}
+	}
+	if len(gaps) == 0 {
+		return
+	}
+	proven := map[string]string{}
+	sup.Read(func(copies *control.Pipeline) {
+		for _, id := range copies.Select(func(id control.ID, c control.Copy) bool {
+			return id.Target == sink.Part && c.Gap != "" && c.Gap == gaps[id.Source] && !c.IsWrong()
+		}) {
+			proven[id.Table] = gaps[id.Source]
+		}
+	})
+	if len(proven) > 0 { // without the signal, the sink only saves more rows
+		_ = k.service.cluster.Signal(ctx, sink.Name, signalOf(guard.RequestSignal, guard.Request{Proven: proven}))
+	}
+}
+
+// discardDue has a sink drop the tables that have expired or are masked. Those of a copy with an
+// open question stay, and so do those that a running reload relies on.
+func (k *savedKeeper) discardDue(ctx context.Context, o observation, sink Member) {
+	request := guard.Request{Release: k.saved.takeReleased(sink.Part)}
+	asks := func(c control.Copy) bool { return c.Phase == control.NeedsConfirmation }
+	for _, e := range k.saved.list() {
+		expires := e.expires(o.Pipeline)
+		isDue := e.Masked || !expires.IsZero() && time.Now().After(expires)
+		isInUse := e.Uncounted && e.Sink == sink.Name && !o.streamsAll(sink, []string{literal(e.Table)})
+		if e.Target == sink.Part && isDue && !isInUse && !slices.ContainsFunc(o.copiesOf(e.Target, e.Table), asks) {
+			request.Discard = append(request.Discard, e.Name)
+		}
+	}
+	delete(k.failed, sink.Part)
+	if len(request.Discard)+len(request.Release) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, discardTime)
+	defer cancel()
+	if err := k.service.askSink(ctx, o.Pipeline, sink, request); err != nil {
+		k.log.Warn("cannot drop saved rows yet", "target", sink.Part, "err", err)
+		k.failed[sink.Part] = time.Now()
+		return
+	}
+	k.saved.remove(func(e savedEntry) bool { return e.Target == sink.Part && slices.Contains(request.Discard, e.Name) })
+}
+
+// exposedRows returns the problems of the masked tables that a sink has not dropped.
+func (k *savedKeeper) exposedRows(sink Member) (problems []api.PipelineProblem) {
+	for _, e := range k.saved.list() {
+		if e.Target == sink.Part && e.Masked {
+			problems = append(problems, api.PipelineProblem{
+				Severity: api.SeverityWarning, Code: string(connectors.CodeLeftover), Part: sink.Part,
+				Message: fmt.Sprintf("Table %s has saved rows with values that a step now hides, and the sink has not "+
+					"dropped it.", e.Name),
+				Fix: "Drop that table in the target.",
+			})
+		}
+	}
+	return problems
+}

@@ -1,0 +1,126 @@
+package pipeline
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors/transform/mapping"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/pipeline/control"
+)
+
+// Saved rows must not outlast a mask that hides their values. Nobody can tell whether a function or
+// an edited mapping hides more than before, so each new one counts as stricter.
+
+// maskPatience is the time after a new mask in which the loads for it begin.
+const maskPatience = time.Minute
+
+// maskStep stands for a step or a choice of columns that can hide values. Later releases read its JSON.
+type maskStep struct {
+	// ID is a hash of the definition.
+	ID string `json:"id"`
+	// Tables has the patterns of the tables that it applies to.
+	Tables []string `json:"tables"`
+	// AddedUnixMS is the time at which an edit has added it. It is 0 once the copies have been loaded.
+	AddedUnixMS int64 `json:"added,omitempty"`
+}
+
+func newMask(tables []string, definition ...any) maskStep {
+	sum := sha256.Sum256(fmt.Append(nil, tables, definition))
+	return maskStep{ID: hex.EncodeToString(sum[:8]), Tables: tables}
+}
+
+// masksOf returns the masks on the way to a target.
+func (p *Pipeline) masksOf(target string) (masks []maskStep) {
+	for _, step := range p.Route(anySource, target) {
+		if !step.mayHide() {
+			continue
+		}
+		for _, pattern := range tablesOf(step.PipelineStep) {
+			masks = append(masks, newMask([]string{pattern}, step.Mapping, step.Function, step.Config))
+		}
+	}
+	for _, s := range p.Spec.Sources {
+		for _, key := range slices.Sorted(maps.Keys(s.Config)) {
+			if strings.HasPrefix(key, "column.") || strings.HasPrefix(key, "field.") || strings.HasPrefix(key, transformsKey) {
+				masks = append(masks, newMask(allTables, key, s.Config[key]))
+			}
+		}
+	}
+	return masks
+}
+
+// mayHide is false for a step that only adds columns.
+func (s Step) mayHide() bool {
+	if s.Mapping == "" {
+		return !s.isOperator()
+	}
+	changed, known := mapping.ChangedColumns(s.Mapping)
+	return !known || len(changed) > 0
+}
+
+// followMasks notes the masks that an edit has added.
+func (h *history) followMasks(o observation, now time.Time) {
+	next := map[string][]maskStep{}
+	for _, sink := range o.With(api.RoleTarget) {
+		before, isKnown := h.Masks[sink.Part]
+		masks := append([]maskStep{}, o.masksOf(sink.Part)...)
+		for i := range masks {
+			m := &masks[i]
+			if at := slices.IndexFunc(before, func(old maskStep) bool { return old.ID == m.ID }); at >= 0 {
+				m.AddedUnixMS = before[at].AddedUnixMS
+			} else if isKnown {
+				m.AddedUnixMS = now.UnixMilli()
+			}
+			if m.AddedUnixMS > 0 && now.Sub(time.UnixMilli(m.AddedUnixMS)) > maskPatience && o.streamsAll(sink, m.Tables) {
+				m.AddedUnixMS = 0
+			}
+		}
+		next[sink.Part] = masks
+	}
+	h.Masks = next
+}
+
+// streamsAll reports whether a sink runs, and neither loads nor holds one of some tables.
+func (o observation) streamsAll(sink Member, patterns []string) bool {
+	matches, tasks := matcher(patterns...), o.reports[sink.Name].Tasks
+	isBehind := func(t api.TableProgress) bool { return t.State != api.TableStreaming && matches(t.Table) }
+	return o.runs(sink) && len(tasks) > 0 && len(tasks[0].Tables) > 0 && !slices.ContainsFunc(tasks[0].Tables, isBehind)
+}
+
+// isMaskedSince reports whether an edit has added a mask for a copy after a time.
+func (h *history) isMaskedSince(target, table string, unixMS int64) bool {
+	return slices.ContainsFunc(h.Masks[target], func(m maskStep) bool {
+		return m.AddedUnixMS > unixMS && matcher(m.Tables...)(table)
+	})
+}
+
+// noteSavedRows takes the part of some transitions that concerns saved and kept rows. A load or a
+// repair through a new mask or function may itself have saved the values that these hide.
+func (w *watcher) noteSavedRows(changes []control.Transition) {
+	for _, t := range changes {
+		before, after := t.Before, t.After
+		if before.Kept.Keys && !after.Kept.Keys && after.Phase != control.Gone {
+			w.saved.noteReleased(t.ID)
+		}
+		isReloaded := after.Loads.ReloadedUnixMS > before.Loads.ReloadedUnixMS
+		isRewritten := isReloaded || t.Reloaded || t.Repaired.Total() > 0
+		if !isRewritten {
+			continue
+		}
+		isMasked := before.Version != after.Version && before.Connectors != control.Connectors{}
+		w.board.locked(func() {
+			isMasked = isMasked || isReloaded && w.board.history.isMaskedSince(t.ID.Target, t.ID.Table, before.Loads.ReloadedUnixMS)
+		})
+		if isMasked {
+			w.followReports(w.latest)
+			isOfCopy := func(e savedEntry) bool { return e.Target == t.ID.Target && e.Table == t.ID.Table }
+			w.saved.change(isOfCopy, func(e *savedEntry) { e.Masked = true })
+		}
+	}
+}
