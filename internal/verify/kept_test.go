@@ -37,7 +37,8 @@ func expireBelow(limit int) func(context.Context, []string) (*contract.Expiry, e
 
 func expectKept(t *testing.T, r *Report, want keptRows, copyRows int64) {
 	t.Helper()
-	if got := (keptRows{r.KeptMissing, r.KeptExtra, r.KeptChanged}); got != want || r.CopyRows() != copyRows {
+	got := keptRows{missing: r.KeptMissing, extra: r.KeptExtra, changed: r.KeptChanged}
+	if got != want || r.CopyRows() != copyRows {
 		t.Errorf("kept %+v with %d rows in the copy, want %+v with %d", got, r.CopyRows(), want, copyRows)
 	}
 }
@@ -50,12 +51,12 @@ func checkKept(t *testing.T, source, copied Place) {
 	for range 2 {
 		o.Repaired = run(t, o)
 		expect(t, o.Repaired, 40, "changed id=30: v", "missing id=20")
-		expectKept(t, o.Repaired, keptRows{9, 30, 0}, 60)
+		expectKept(t, o.Repaired, keptRows{missing: 9, extra: 30}, 60)
 	}
 	o.Repaired, o.KeepChanged, o.KeepMissing = nil, true, true
 	r := run(t, o)
 	expect(t, r, 40)
-	expectKept(t, r, keptRows{10, 30, 1}, 60)
+	expectKept(t, r, keptRows{missing: 10, extra: 30, changed: 1}, 60)
 	o.Strict, o.Most = true, 0
 	expectKept(t, run(t, o), keptRows{}, 60)
 }
@@ -73,6 +74,19 @@ func TestKeptRowsByKey(t *testing.T) {
 func TestKeptRowsInScans(t *testing.T) {
 	t.Parallel()
 	checkKept(t, numbered(11, 50, 0), numbered(21, 80, 30))
+}
+
+func TestKeptKeysHideNoOtherRows(t *testing.T) {
+	t.Parallel()
+	kept := numbered(30, 32, 0)
+	o := Options{
+		Source: numbered(1, 30, 7), Copy: numbered(1, 33, 30), Kept: &kept, Key: []string{"id"}, Mark: atOnce,
+	}
+	r := run(t, o)
+	expect(t, r, 30, "changed id=7: v", "extra id=33")
+	if extra, changed := r.KeptByKind(); r.KeptByKey() != 3 || extra+changed != 0 {
+		t.Errorf("%d rows are kept by their keys and %d by their kind, want 3 and 0", r.KeptByKey(), extra+changed)
+	}
 }
 
 func TestKeptRowsBeyondTheDetailPasses(t *testing.T) {

@@ -4,7 +4,7 @@ import "testing"
 
 func TestCopyAfterSkip(t *testing.T) {
 	t.Parallel()
-	const compares = "comparing compare"
+	const compares, asks = "comparing compare", "needs-confirmation unproven"
 	skip, partial := user(Skip), verdict(Equal)
 	parked := func(is bool) act { return func(s *story) { s.facts.Parked = is } }
 	for name, c := range map[string]struct {
@@ -17,9 +17,9 @@ func TestCopyAfterSkip(t *testing.T) {
 		"corrected row":     {[]act{skip, equal}, "streaming"},
 		"lost change":       {[]act{skip, finds(0, 0, 1)}, "repairing repair"},
 		"repairs off":       {[]act{repairsOff, skip, finds(0, 0, 1)}, "differing"},
-		"still failing":     {[]act{skip, partial}, "streaming"},
-		"not comparable":    {[]act{skip, verdict(Unknown)}, "streaming"},
-		"comparisons off":   {[]act{comparesOff, skip}, "streaming"},
+		"still failing":     {[]act{skip, partial}, asks},
+		"not comparable":    {[]act{skip, verdict(Unknown)}, asks},
+		"comparisons off":   {[]act{comparesOff, skip}, compares},
 		"during a reload":   {[]act{user(ReloadTable), skip, served}, compares},
 		"during comparison": {[]act{skip, skip, equal}, compares},
 		"events":            {[]act{kind(EventFeed), skip}, "streaming"},
