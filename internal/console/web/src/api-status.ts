@@ -28,10 +28,23 @@ export interface Replay {
   notes?: string[]
 }
 
+export interface SavedRows {
+  incident: string
+  target: string
+  table: string
+  saved_in: string
+  rows: number
+  counting?: boolean
+  began_unix_ms: number
+  expires_unix_ms?: number
+  undone_unix_ms?: number
+}
+
 export interface Status extends PipelineStatus {
   name: string
   problems: StatusProblem[]
   replays?: Replay[]
+  saved_rows?: SavedRows[]
   /** actions is missing while the leader runs an earlier release. */
   actions?: {
     copies?: string[]

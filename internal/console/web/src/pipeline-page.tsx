@@ -13,6 +13,7 @@ import { Leftovers, refreshMS, StateBadge } from './pipeline-parts.tsx'
 import { ProblemList } from './pipeline-problems.tsx'
 import { Replays } from './pipeline-replay.tsx'
 import { Charts, Route } from './pipeline-route.tsx'
+import { Saved } from './pipeline-saved.tsx'
 import { Tables } from './pipeline-tables.tsx'
 import { judgedBy, withWaitingTables } from './pipelines.ts'
 import { route, to } from './route.ts'
@@ -89,7 +90,12 @@ function Tabs(view: View & { changed: () => void }): JSX.Element {
         ))}
       </>
     ),
-    incidents: <Incidents list={status.incidents ?? []} />,
+    incidents: (
+      <>
+        <Incidents list={status.incidents ?? []} />
+        <Saved status={status} changed={view.changed} />
+      </>
+    ),
     ...(hasOriginals && hasCopies && { proof: <Checks status={status} /> }),
     ...(hasReplays && { replay: <Replays status={status} /> }),
     ...(spec && {

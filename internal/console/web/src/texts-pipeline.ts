@@ -208,6 +208,17 @@ export const pipelineEn = {
     count: 'Times',
     what: 'What happened',
   },
+  saved: {
+    title: 'Saved rows',
+    savedIn: 'Saved in',
+    rows: 'Rows',
+    expires: 'Expires',
+    undo: 'Undo',
+    undone: 'put back',
+    undoText: (table: string, target: string) =>
+      `The rows of ${table} replace those with their keys in the target ${target}. ` +
+      'The copy then keeps them. The source does not change.',
+  },
   parked: {
     title: 'Parked rows',
     cause: 'Cause',
@@ -429,6 +440,16 @@ export const pipelineZh: typeof pipelineEn = {
     lasts: '尚未结束',
     count: '次数',
     what: '经过',
+  },
+  saved: {
+    title: '已保存的行',
+    savedIn: '保存位置',
+    rows: '行数',
+    expires: '到期',
+    undo: '撤销',
+    undone: '已恢复',
+    undoText: (table: string, target: string) =>
+      `${table} 中的行将替换目标 ${target} 中键相同的行，之后副本会保留这些行。源不会改变。`,
   },
   parked: {
     title: '暂存的行',
