@@ -143,7 +143,8 @@ func (m *mirror) saveMatching(ctx context.Context, from string, filter bson.D, t
 }
 
 func mergeInto(collection, whenMatched string) bson.D {
-	return bson.D{{Key: "$merge", Value: bson.D{{Key: "into", Value: collection}, {Key: "whenMatched", Value: whenMatched}}}}
+	options := bson.D{{Key: "into", Value: collection}, {Key: "whenMatched", Value: whenMatched}}
+	return bson.D{{Key: "$merge", Value: options}}
 }
 
 // DropEqual implements follow.Archive.
@@ -172,7 +173,7 @@ func (m *mirror) DropEqual(ctx context.Context, saved, copyName string) error {
 }
 
 // forIDs passes on the _id of each result of an aggregation, in batches.
-func (m *mirror) forIDs(ctx context.Context, collection string, stages mongo.Pipeline, use func(ids bson.A) error) error {
+func (m *mirror) forIDs(ctx context.Context, collection string, stages mongo.Pipeline, use func(bson.A) error) error {
 	stages = append(stages, operation("$project", idColumn, 1))
 	cursor, err := m.db.Collection(collection).Aggregate(ctx, stages, options.Aggregate().SetBatchSize(idsPerCommand))
 	if err != nil {

@@ -232,7 +232,8 @@ func (t *tableEditor) createLike(ctx context.Context, tgt *sqldb.Table, columns 
 		return nil
 	}
 	// The rows are safe without a key that the server refuses, such as a user's on a part of a long text.
-	if err := t.alterTable(ctx, name, "ADD PRIMARY KEY ("+sqldb.ColumnList(t.dialect, key)+")"); err != nil && !lasts(err) {
+	addKey := "ADD PRIMARY KEY (" + sqldb.ColumnList(t.dialect, key) + ")"
+	if err := t.alterTable(ctx, name, addKey); err != nil && !lasts(err) {
 		return err
 	}
 	return nil

@@ -198,9 +198,8 @@ func (c Copies) coverAllSchemas() bool {
 		}
 		covered[name.Schema] = true
 	}
-	isOwn := matcher(ownTables)
 	return !slices.ContainsFunc(c.Existing, func(t TableName) bool {
-		return !covered[t.Schema] && !strings.HasPrefix(t.Schema, "pg_") && !isOwn(t.String())
+		return !covered[t.Schema] && !strings.HasPrefix(t.Schema, "pg_") && !isOwnTable(t)
 	})
 }
 
@@ -234,9 +233,8 @@ func addReverseRoutes(back *api.PipelineSpec, copies Copies, qualified bool) {
 		back.Tables = append(back.Tables, all)
 		back.Routes = append(back.Routes, route(all, TableName{homes[schema], "${table}"}))
 	}
-	isOwn := matcher(ownTables)
 	for _, name := range copies.Existing {
-		if _, copied := copies.Originals[name]; !copied && homes[name.Schema] != "" && !isOwn(name.String()) {
+		if _, copied := copies.Originals[name]; !copied && homes[name.Schema] != "" && !isOwnTable(name) {
 			back.Exclude = append(back.Exclude, literal(name.String()))
 		}
 	}

@@ -52,6 +52,7 @@ func (s *Service) finishDelete(ctx context.Context, p *Pipeline) (left []api.Lef
 		}
 	}
 	left = append(left, releaseTables(ctx, p)...)
+	left = append(left, s.savedBookOf(name).leftovers()...)
 	if clean {
 		left = append(left, cleanTargets(ctx, p)...)
 	}

@@ -18,7 +18,7 @@ var (
 		"Differing rows that repairs and their reloads have written to a target, or deleted there.",
 		"pipeline", "target", "effect")
 	metricSaved = obs.Gauge("millrace_pipeline_saved_rows",
-		"Rows that automatic work has deleted or overwritten in a target, and that the target still has in tables of saved rows.",
+		"Rows that automatic work has deleted or overwritten in a target, and that the target has saved.",
 		"pipeline", "target")
 	metricDoubted = obs.Gauge("millrace_pipeline_doubted_copies",
 		"Copies in a target that are known or suspected to differ from their source.", "pipeline", "target")

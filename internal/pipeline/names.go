@@ -5,10 +5,17 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 // ownTables matches the tables in which sinks keep their progress. A source can be another pipeline's target.
 const ownTables = "millrace_*"
+
+// isOwnTable reports whether a sink has created a table for its progress, or for saved or kept rows.
+func isOwnTable(t TableName) bool {
+	return matcher(ownTables)(t.String()) || guard.IsSideName(t.String())
+}
 
 // quote returns a regular expression for a literal text. It can be part of a list in a config, or of table.routes.
 func quote(text string) string {

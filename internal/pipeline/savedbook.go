@@ -3,6 +3,7 @@ package pipeline
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -155,6 +156,18 @@ func (b *savedBook) show(p *Pipeline) (shown []api.SavedRows) {
 		}
 	}
 	return shown
+}
+
+// leftovers names the tables that no longer expire when the pipeline is deleted.
+func (b *savedBook) leftovers() (left []api.Leftover) {
+	for _, e := range b.list() {
+		left = append(left, api.Leftover{
+			Message: fmt.Sprintf("The target %q has saved rows of %s in table %s, which no longer expire.",
+				e.Target, e.Table, e.Name),
+			Fix: "Drop that table when you no longer need the rows.",
+		})
+	}
+	return left
 }
 
 // follow takes the tables of a sink's report. With isComplete, the sink has no others.

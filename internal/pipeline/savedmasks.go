@@ -114,9 +114,11 @@ func (w *watcher) noteSavedRows(changes []control.Transition) {
 			continue
 		}
 		isMasked := before.Version != after.Version && before.Connectors != control.Connectors{}
-		w.board.locked(func() {
-			isMasked = isMasked || isReloaded && w.board.history.isMaskedSince(t.ID.Target, t.ID.Table, before.Loads.ReloadedUnixMS)
-		})
+		if isReloaded && !isMasked {
+			w.board.locked(func() {
+				isMasked = w.board.history.isMaskedSince(t.ID.Target, t.ID.Table, before.Loads.ReloadedUnixMS)
+			})
+		}
 		if isMasked {
 			w.followReports(w.latest)
 			isOfCopy := func(e savedEntry) bool { return e.Target == t.ID.Target && e.Table == t.ID.Table }

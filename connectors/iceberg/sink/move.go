@@ -44,7 +44,8 @@ func (*task) HasDependents(context.Context, string) (bool, error) { return true,
 func (t *task) MoveRows(ctx context.Context, from, to string) error {
 	return t.with(ctx, from, func(src *target) error {
 		return t.with(ctx, to, func(dst *target) error {
-			return failure(dst.Replace(ctx, dst.Schema().Fields(), dst.Schema().IdentifierFieldIDs, func(write lake.RowFunc) error {
+			schema := dst.Schema()
+			return failure(dst.Replace(ctx, schema.Fields(), schema.IdentifierFieldIDs, func(write lake.RowFunc) error {
 				return src.Scan(ctx, dst.taking(src, write))
 			}))
 		})

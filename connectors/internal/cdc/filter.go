@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 // The names of the keys that FilterKeys declares.
@@ -129,7 +130,7 @@ func (f *Filter) Space(name string) bool { return !f.system(name) && f.spaces.pa
 
 // Table reports whether a table is captured.
 func (f *Filter) Table(space, name string) bool {
-	return f.Space(space) && f.tables.passes(space+"."+name)
+	return f.Space(space) && f.tables.passes(space+"."+name) && !guard.IsSideName(name)
 }
 
 // Column reports whether a column of a captured table is.

@@ -346,7 +346,7 @@ func (g *gate) ask(ctx context.Context, states []*State, obstacle error) error {
 
 // SaveBeside saves rows that an admitted record changes in another copy, as a foreign key's cascade
 // does. save copies them to a table as Archive.SaveKeys does. It is not called if they need no saving.
-func (f *Follower) SaveBeside(ctx context.Context, cause *record.Record, s *State, save func(to Destination) error) error {
+func (f *Follower) SaveBeside(ctx context.Context, cause *record.Record, s *State, save func(Destination) error) error {
 	mark, _ := markOf(cause)
 	if f.gate == nil {
 		return nil

@@ -75,8 +75,10 @@ func TestQuestionsAboutSavedRows(t *testing.T) {
 		"rows return":          {[]act{saving, lostLog, restored, recheck, equal}, "streaming"},
 		"keys are used again":  {[]act{saving, lostLog, restored, saved(500), recheck, equal}, displaced},
 		"half are used again":  {[]act{saving, lostLog, restored, saved(400), recheck, finds(0, 100, 0)}, displaced},
-		"displaced, confirmed": {[]act{saving, lostLog, restored, saved(500), recheck, equal, user(Confirm), equal}, "streaming"},
-		"keep names the rows":  {[]act{saving, lostLog, restored, user(Keep), restored}, repair},
+		"displaced, confirmed": {
+			[]act{saving, lostLog, restored, saved(500), recheck, equal, user(Confirm), equal}, "streaming",
+		},
+		"keep names the rows": {[]act{saving, lostLog, restored, user(Keep), restored}, repair},
 		"damage after keep": {
 			[]act{saving, lostLog, restored, user(Keep), restored, keptByKeys, due, finds(0, 300, 0)},
 			"needs-confirmation deletes-much",

@@ -95,3 +95,12 @@ func sideName(name, kind, id string) string {
 	suffix := fmt.Sprintf("__%s_%x", kind, sum[:4])
 	return name[:dot] + strings.ToValidUTF8(own[:min(len(own), nameBytesMax-len(suffix))], "") + suffix
 }
+
+// IsSideName reports whether a name is a result of SavedName or KeptName. No source captures such a
+// table, because the masks for the copy would not apply to it.
+func IsSideName(name string) bool {
+	at := strings.LastIndexByte(name, '_')
+	stem, hash := name[:at+1], name[at+1:]
+	hasKind := strings.HasSuffix(stem, "__saved_") || strings.HasSuffix(stem, "__kept_")
+	return hasKind && len(hash) == 8 && strings.Trim(hash, "0123456789abcdef") == ""
+}

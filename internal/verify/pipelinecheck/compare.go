@@ -225,7 +225,8 @@ func (s *session) compareCopy(ctx context.Context, a *attempt, copied *pairing.P
 	})
 	r := c.Report
 	keptExtra, keptChanged := r.KeptByKind()
-	a.OnlyChanges, a.kept = r.Limited, control.Kept{Keys: r.KeptByKey() > 0, Extra: keptExtra > 0, Changed: keptChanged > 0}
+	a.OnlyChanges = r.Limited
+	a.kept = control.Kept{Keys: r.KeptByKey() > 0, Extra: keptExtra > 0, Changed: keptChanged > 0}
 	a.KeptRows = r.KeptExtra + r.KeptChanged + r.KeptMissing
 	a.found = control.Difference{
 		Counts:   control.Counts{Missing: r.Missing, Extra: r.Extra, Changed: r.Changed},

@@ -8,11 +8,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // ownPrefix begins the names of the tables and indexes that sinks create for themselves.
 const ownPrefix = "millrace_"
+
+// isOwnName reports whether a sink has created an object for itself, or for saved or kept rows.
+func isOwnName(name string) bool { return strings.HasPrefix(name, ownPrefix) || guard.IsSideName(name) }
 
 var (
 	// dialectKinds are compared only within a dialect. Between dialects, the steps that translate
@@ -124,7 +128,7 @@ func (c catalogComparer) listMissing(ctx context.Context, unmatched map[catalogE
 		}
 		switch {
 		case e.kind == "table":
-			if !copied[o.Name] && !strings.HasPrefix(e.name, ownPrefix) {
+			if !copied[o.Name] && !isOwnName(e.name) {
 				c.report.leave(o, "the pipeline does not copy it")
 			}
 		case !c.compares(e) || listed[o.Name] && e.table != "" && e.name != "":
@@ -233,7 +237,7 @@ func (c catalogComparer) listExtra(e catalogEntry, dropped map[string]bool) {
 	case e.kind == "table" && (dropped[e.name] || dropped[o.Name] || strings.Contains(e.name, "__old_")):
 		c.report.leave(o, "it is the copy of a table that the source no longer has; drop it")
 	case e.kind == "row security" && c.live && c.ownSchema: // see guardRows; the switch compares it
-	case strings.HasPrefix(e.name, ownPrefix):
+	case isOwnName(e.name):
 		c.report.remark(o, "Millrace has created it for itself; drop it when no pipeline writes to the target")
 	case e.kind == "routine" && slices.ContainsFunc(c.catalog.wanted, isOverload):
 		c.report.leave(o, "the source has no such routine for ("+e.signature+"), so calls may reach the wrong one; drop it")

@@ -61,7 +61,7 @@ func (s installedSchema) listObjects(ctx context.Context) error {
 	programs := []string{"view", "materialized view", "trigger", "function", "procedure", "event"}
 	for _, e := range s.catalog.wanted {
 		switch o := e.object(); {
-		case len(s.catalog.places[e.schema]) == 0 || strings.HasPrefix(e.name, ownPrefix):
+		case len(s.catalog.places[e.schema]) == 0 || isOwnName(e.name):
 		case e.kind == "table" && s.copies.find(o.Name) == nil:
 			s.leaveData(ctx, o, s.Source.identifier(e.schema, e.name))
 		case slices.Contains(programs, e.kind) && !names[strings.ToLower(e.name)]:

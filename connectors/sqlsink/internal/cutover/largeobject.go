@@ -183,7 +183,7 @@ func (m largeObjectMover) moveAllLargeObjects(ctx context.Context) error {
 	}
 	copied := m.tables.copiedNames()
 	leftOut := func(e catalogEntry) bool {
-		return e.kind == "table" && !copied[e.schema+"."+e.name] && !strings.HasPrefix(e.name, ownPrefix)
+		return e.kind == "table" && !copied[e.schema+"."+e.name] && !isOwnName(e.name)
 	}
 	if m.hasSteps || slices.ContainsFunc(m.catalog.wanted, leftOut) {
 		return m.copies.each(ctx, m.moveLargeObjects)

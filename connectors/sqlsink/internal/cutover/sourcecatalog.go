@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 )
 
 // sourceCatalog has the source's objects, and their places in the target.
@@ -35,7 +34,7 @@ func (c *sourceCatalog) read(ctx context.Context, dbs Databases, tables tableLis
 		}
 	}
 	for _, e := range c.wanted {
-		if _, known := c.places[e.schema]; !known && e.kind == "table" && !strings.HasPrefix(e.name, ownPrefix) {
+		if _, known := c.places[e.schema]; !known && e.kind == "table" && !isOwnName(e.name) {
 			c.places[e.schema] = nil
 			report.remark(SchemaObject{Kind: "schema", Name: e.schema},
 				"the pipeline copies none of its tables, so the cut-over has not compared it")
