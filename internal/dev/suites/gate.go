@@ -34,7 +34,7 @@ var gate = []suite{
 				TestRenamesDoNotDefeatMasks TestManual`,
 			pipelinetest: `
 				TestEditsKeepEvents/postgres TestSlowStep/postgres TestFailingSteps
-				TestEmptySourceKeepsCopies/one-target TestRepairsAsk TestShortDeliveryAsks
+				TestUndo/one-target TestEmptySourceKeepsCopies/one-target TestRepairsAsk TestShortDeliveryAsks
 				TestFilteredCopiesOfDeliveriesAsk TestCopiesBehindFunctionsAndSumsAsk
 				TestTablesHaveOneOwner/postgres TestCutoverClosesTheTarget/postgres TestRestoredCluster
 				TestRenamedFieldStaysMasked TestMaskOutlastsRenamedDelivery TestReplay

@@ -231,6 +231,14 @@ var pipelineShards = []suite{
 		},
 	},
 	{
+		name: "undo", subject: "saved rows, their undo and their expiry, in each table target",
+		tests: selection{pipelinetest: "TestUndo"},
+	},
+	{
+		name: "restored-sources", subject: "true restores of SQL sources, behind steps and into each table target",
+		tests: selection{pipelinetest: "TestRestoredSources"},
+	},
+	{
 		name: "empty-sources", subject: "sources that return empty, into each table target",
 		tests: selection{pipelinetest: "TestEmptySourceKeepsCopies"},
 	},

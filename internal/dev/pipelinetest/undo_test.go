@@ -1,0 +1,191 @@
+package pipelinetest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/dev/testkit"
+)
+
+// undoRun copies 200 orders, whose state is "paid", into several targets.
+type undoRun struct {
+	tableRun
+	targets []target
+	// keys are further keys of the pipeline's file.
+	keys string
+}
+
+var tableTargets = []string{"postgres", "mysql", "clickhouse", "mongodb", "opensearch", "iceberg"}
+
+func startUndo(t *testing.T, source string, kinds ...string) undoRun {
+	r := undoRun{tableRun: tableRun{node: startNode(t), source: sourceServer(t, source)(t)}}
+	r.begin(kinds)
+	return r
+}
+
+func (r *undoRun) begin(kinds []string) {
+	r.write("CREATE TABLE orders (id int PRIMARY KEY, state varchar(9))")
+	r.insert(1, 200, "paid")
+	for _, kind := range kinds {
+		r.targets = append(r.targets, newLifeTarget(r.t, kind))
+	}
+	r.edit(r.keys)
+}
+
+// edit applies the pipeline with further keys, and waits for the copies.
+func (r undoRun) edit(keys string) {
+	r.t.Helper()
+	r.keys = keys
+	r.applyAgain()
+	r.wait("copy")
+}
+
+func (r undoRun) applyAgain() {
+	r.t.Helper()
+	var targets []string
+	for _, tg := range r.targets {
+		targets = append(targets, fmt.Sprintf("{name: %s, url: %q}", tg.kind, tg.url))
+	}
+	r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], targets: [%s], %s}",
+		r.source.url(), strings.Join(targets, ", "), r.keys))
+}
+
+func (r undoRun) insert(first, last int, state string) {
+	var rows []string
+	for id := first; id <= last; id++ {
+		rows = append(rows, fmt.Sprintf("(%d, '%s')", id, state))
+	}
+	r.write("INSERT INTO orders (id, state) VALUES " + strings.Join(rows, ", "))
+}
+
+// requireStates reads each copy once. want has the number of rows for each state.
+func (r undoRun) requireStates(when string, want map[string]int) {
+	r.t.Helper()
+	for _, tg := range r.targets {
+		got := map[string]int{}
+		for _, order := range tg.read([]string{"orders"})["orders"].rows {
+			got[plainText(order["state"])]++
+		}
+		if fmt.Sprint(got) != fmt.Sprint(want) {
+			r.t.Fatalf("%s: %s has %v, want %v:\n%s", when, tg.kind, got, want, r.status())
+		}
+	}
+}
+
+// awaitSaved waits until each target's latest incident has a number of saved rows, and returns its tables.
+func (r undoRun) awaitSaved(rows int64) (latest []api.SavedRows) {
+	r.t.Helper()
+	r.await(fmt.Sprint(rows, " saved rows in each target"), func() bool {
+		all := r.parsedStatus().SavedRows
+		latest = slices.DeleteFunc(slices.Clone(all), func(s api.SavedRows) bool {
+			return s.Incident != all[len(all)-1].Incident || s.Rows != rows
+		})
+		return len(latest) == len(r.targets)
+	})
+	return latest
+}
+
+// awaitDropped waits until no rows are saved, and checks that the SQL targets have no table of them.
+func (r undoRun) awaitDropped() {
+	r.t.Helper()
+	r.await("the end of the saved rows", func() bool { return len(r.parsedStatus().SavedRows) == 0 })
+	for _, tg := range r.targets {
+		isSaved := func(tbl table) bool { return strings.Contains(tbl.name, "__saved_") }
+		if tg.sql != nil && slices.ContainsFunc(tg.sql.tables(r.t), isSaved) {
+			r.t.Fatalf("%s still has saved rows: %v", tg.kind, tg.sql.tables(r.t))
+		}
+	}
+}
+
+// restoreLastNight loses 20 orders and 10 payments. That is too little for a question.
+func (r undoRun) restoreLastNight() []api.SavedRows {
+	r.t.Helper()
+	r.loseLog("DELETE FROM orders WHERE id > 180", "UPDATE orders SET state = 'open' WHERE id <= 10")
+	saved := r.awaitSaved(30)
+	r.wait("copy")
+	r.requireStates("repaired", map[string]int{"open": 10, "paid": 170})
+	return saved
+}
+
+func (r undoRun) undoAndGoOn() {
+	saved := r.restoreLastNight()
+	for _, s := range saved {
+		tg := r.targets[slices.IndexFunc(r.targets, func(tg target) bool { return tg.kind == s.Target })]
+		if tg.sql != nil {
+			requireTexts(r.t, "saved", tg.sql.texts(r.t, "SELECT state, count(*) FROM "+s.SavedIn+" GROUP BY state"), "paid 30")
+		}
+		check(r.t, r.checkMetrics(fmt.Sprintf(`saved_rows{pipeline="copy",target=%q} 30`, s.Target)))
+	}
+	r.command("undo", "copy")
+	r.requireStates("undone", map[string]int{"paid": 200})
+
+	r.Kill()
+	r.start()
+	r.write("ALTER TABLE orders ADD COLUMN note varchar(9)", "UPDATE orders SET state = 'sent' WHERE id = 1")
+	r.wait("copy")
+	r.requireStates("migrated", map[string]int{"paid": 199, "sent": 1})
+
+	r.loseLog("DELETE FROM orders WHERE id = 50", "UPDATE orders SET state = 'sent' WHERE id = 51")
+	r.awaitSaved(2)
+	r.wait("copy")
+	r.requireStates("damage beside kept rows", map[string]int{"paid": 197, "sent": 2})
+
+	r.command("table", "reload", "copy", "orders")
+	r.wait("copy")
+	r.requireStates("reloaded", map[string]int{"open": 9, "paid": 168, "sent": 2})
+
+	r.edit("verify: {saved_rows: 1s}")
+	r.awaitDropped()
+}
+
+// reuseKeys lets the restored source give the keys of the lost orders to new ones during the question.
+func (r undoRun) reuseKeys() {
+	r.loseLog("DELETE FROM orders WHERE id > 100")
+	r.awaitStatus("copy", "100 extra", "pipeline keep copy")
+	r.insert(101, 200, "new")
+	r.awaitSaved(100)
+	if out, err := r.pipeline("wait", "copy", "--timeout", "20s").CombinedOutput(); err == nil {
+		r.t.Fatalf("new rows have ended the question: %s\n%s", out, r.status())
+	}
+	r.command("undo", "copy")
+	r.requireStates("undone", map[string]int{"paid": 200})
+}
+
+func (r undoRun) maskSavedRows() {
+	r.restoreLastNight()
+	r.edit(`steps: [{mapping: 'row.without("state")', tables: [orders]}]`)
+	r.awaitDropped()
+}
+
+func (r undoRun) askWithoutSaving() {
+	r.edit(`verify: {saved_rows: "off"}`)
+	r.loseLog("DELETE FROM orders WHERE id = 200")
+	r.awaitStatus("copy", "pipeline confirm copy")
+	r.requireStates("unanswered", map[string]int{"paid": 200})
+	r.command("confirm", "copy")
+	r.wait("copy")
+	r.requireStates("confirmed", map[string]int{"paid": 199})
+}
+
+// I10: each row that automatic work removes is saved, and an undo brings it back.
+func TestUndo(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	all := tableTargets
+	for name, c := range map[string]struct {
+		source   string
+		targets  []string
+		scenario func(undoRun)
+	}{
+		"one-target":  {"postgres", all[:1], undoRun.undoAndGoOn},
+		"all-targets": {"mysql", all, undoRun.undoAndGoOn},
+		"reused-keys": {"postgres", all, undoRun.reuseKeys},
+		"mask":        {"postgres", all, undoRun.maskSavedRows},
+		"off":         {"mariadb", all, undoRun.askWithoutSaving},
+	} {
+		t.Run(name, func(t *testing.T) { c.scenario(startUndo(t, c.source, c.targets...)) })
+	}
+}
