@@ -182,8 +182,9 @@ func (ed *tableEditor) DropEqual(ctx context.Context, saved, copyName string) er
 			values = append(values, "ifNull(concat('=', hex(toString("+quote(c.name)+"))), '')")
 		}
 	}
-	digest := "sipHash128(arrayStringConcat([" + strings.Join(values, ",") + "], ','))"
-	rows += " AND " + digest + " NOT IN (SELECT " + digest + " FROM " + ed.cfg.liveRows(present) + " AND " +
+	// With the key beside it, a hash only has to tell two versions of one row apart.
+	digest := keySQL(b.tgt) + ", sipHash64(arrayStringConcat([" + strings.Join(values, ",") + "], ','))"
+	rows += " AND (" + digest + ") NOT IN (SELECT " + digest + " FROM " + ed.cfg.liveRows(present) + " AND " +
 		hasKeyIn(b.tgt, saved) + ")"
 	next := scratchName(saved)
 	if err := ed.db.run(ctx, ed.designer.tableSQL(next, b)); err != nil {

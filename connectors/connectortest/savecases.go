@@ -86,8 +86,15 @@ func (r *eventRun) expectSaved(column string, want ...string) guard.SavedTable {
 	if len(all) != 1 || all[0].Rows != int64(len(want)) || all[0].Uncounted {
 		r.t.Fatalf("the saved tables are %+v, want one with %d rows", all, len(want))
 	}
-	r.expect(all[0].Name[strings.Index(all[0].Name, r.prefix)+len(r.prefix):], column, want...)
+	if got := r.Column(r.t, r.nameOfSaved(all[0]), column); !slices.Equal(normalized(got), normalized(want)) {
+		r.t.Fatalf("column %s of table %s has %q, want %q", column, all[0].Name, got, want)
+	}
 	return all[0]
+}
+
+// nameOfSaved leaves out the target's own prefix. A long name may lack the end of the run's prefix.
+func (r *eventRun) nameOfSaved(table guard.SavedTable) string {
+	return table.Name[strings.Index(table.Copy, r.prefix):]
 }
 
 func (r *eventRun) expectNothingSaved() {
@@ -127,7 +134,9 @@ func savesRepairCase(r *eventRun) {
 	r.expect("t", "val", "13", "20", "30", "41", "50")
 	r.request(guard.Request{Discard: []string{saved.Name}})
 	r.expectNothingSaved()
-	r.expectColumns(saved.Name[strings.Index(saved.Name, r.prefix)+len(r.prefix):])
+	if columns := r.Columns(r.t, r.nameOfSaved(saved)); len(columns) > 0 {
+		r.t.Fatalf("the discarded table %s has the columns %q", saved.Name, columns)
+	}
 }
 
 func savesReloadCase(r *eventRun) {

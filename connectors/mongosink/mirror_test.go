@@ -69,6 +69,9 @@ func TestTableCases(t *testing.T) {
 		},
 		Columns: func(t testing.TB, table string) (names []string) {
 			for _, stored := range readAll(t, db, catalogName) {
+				if stored.Lookup("_id").Type != bson.TypeString { // the record of an owner
+					continue
+				}
 				var l layout
 				if noError(t, bson.Unmarshal(stored, &l)); l.Name == table {
 					for _, c := range l.Columns {

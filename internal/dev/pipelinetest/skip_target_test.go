@@ -54,7 +54,7 @@ func TestSkipForOneTarget(t *testing.T) {
 	n.awaitStatus("p", "public.a for target one: row id=1")
 }
 
-// The status shows that a copy lacks a skipped change, also after a crash. A wait still ends.
+// A copy that lacks a skipped change stays doubted after a crash, until the row is corrected or a user answers.
 func TestCopyLacksSkippedChange(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
@@ -73,9 +73,14 @@ func TestCopyLacksSkippedChange(t *testing.T) {
 	}
 	n.Kill()
 	n.start()
+	n.awaitStatus("p", "p: degraded", "pipeline keep p public.a", "pipeline confirm p public.b")
+	output(t, n.pipeline("keep", "p", "public.a"))
+	execute(t, source.db, "UPDATE b SET v = 'good'")
+	output(t, n.pipeline("confirm", "p", "public.b"))
 	n.wait("p")
+	requireTexts(t, "corrected", tg.sql.texts(t, "SELECT v FROM b"), "good")
 	status := string(output(t, n.pipeline("status", "p")))
-	if strings.Count(status, "fails for some rows") != 2 || strings.Count(status, "asked to skip") != 2 {
+	if strings.Count(status, "fails for some rows") != 1 || strings.Count(status, "asked to skip") != 2 {
 		t.Errorf("the status after the skips:\n%s", status)
 	}
 }

@@ -78,6 +78,9 @@ func TestQuestionsAboutSavedRows(t *testing.T) {
 		"displaced, confirmed": {
 			[]act{saving, lostLog, restored, saved(500), recheck, equal, user(Confirm), equal}, "streaming",
 		},
+		"keep answers the sink": {
+			[]act{saving, damage(Withheld), saved(500), equal, user(Keep), equal}, "reloading reload none",
+		},
 		"keep names the rows": {[]act{saving, lostLog, restored, user(Keep), restored}, repair},
 		"damage after keep": {
 			[]act{saving, lostLog, restored, user(Keep), restored, keptByKeys, due, finds(0, 300, 0)},

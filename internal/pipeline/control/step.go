@@ -255,7 +255,8 @@ func (s *step) followRequest() {
 func (s *step) canKeepKeys() bool {
 	c, p := s.c, s.policy
 	isCounted := c.Question == DeletesMuch || c.Question == OverwritesMuch || c.Question == Displaced
-	hasKeys := c.Found.ByKeys && !c.Found.Unsaved || c.Question == Displaced && !c.Found.Exists()
+	hasNoRows := c.Question == Displaced && !c.Found.Exists() && c.Damage != Withheld
+	hasKeys := c.Found.ByKeys && !c.Found.Unsaved || hasNoRows
 	return p.Saves && p.Group == "" && !p.Stateful && isCounted && hasKeys && !s.hasNewFunction()
 }
 
