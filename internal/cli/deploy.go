@@ -525,6 +525,10 @@ func functionRollbackCommand(c *client) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if len(f.Tasks) > 0 {
+				say(cmd.ErrOrStderr(), "note: the rows that the other version has written stay in the targets; "+
+					"millrace pipeline table reload writes a table again\n")
+			}
 			return c.awaitVersion(cmd, f, wait)
 		},
 	}
