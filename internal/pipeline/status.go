@@ -383,7 +383,8 @@ func (o observation) deriveTableStates(status *api.PipelineStatus) {
 			waiting[[2]string{p.Part, p.Table}] = true
 		}
 		isGap := p.Code == string(connectors.CodePositionLost) && p.Action == "" // each copy has its own state for it
-		ofAllTables := losesChanges(p) && !isGap
+		isHalted := p.EndedTask || p.Code == string(connectors.CodeTaskStalled)
+		ofAllTables := losesChanges(p) && !isGap || isHalted && o.End(p.Part).Role == api.RoleTarget
 		if p.Table != "" || p.Severity == api.SeverityError || ofAllTables {
 			causes[[2]string{p.Part, p.Table}] = p.Message
 		}
