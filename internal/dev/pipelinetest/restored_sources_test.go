@@ -16,7 +16,7 @@ import (
 // restoreSteps leave the columns id and state of the orders alone.
 var restoreSteps = []struct{ name, text string }{
 	{"direct", ""},
-	{"mapping", `{mapping: 'row.with("tag", "x")', tables: [orders]}`},
+	{"mapping", `{mapping: 'row.with({"tag": "x"})', tables: [orders]}`},
 	{"join", "{join: {table: orders, with: {u: {table: users, on: id=id, columns: [name]}}}}"},
 }
 
