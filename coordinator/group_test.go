@@ -560,7 +560,8 @@ func TestNewerLog(t *testing.T) {
 	o.Compaction = raftnode.Compaction{Entries: 1, Interval: 5 * time.Millisecond}
 	m := start(t, o)
 	leaderOf(t, m)
-	_, err := m.Propose(t.Context(), &commandv1.Command{Protocol: 9, Kind: &commandv1.Command_DeleteConnector{DeleteConnector: &commandv1.DeleteConnector{Name: "a"}}})
+	deletion := &commandv1.Command_DeleteConnector{DeleteConnector: &commandv1.DeleteConnector{Name: "a"}}
+	_, err := m.Propose(t.Context(), &commandv1.Command{Protocol: commandv1.Protocol + 1, Kind: deletion})
 	if err != nil {
 		t.Fatal(err)
 	}
