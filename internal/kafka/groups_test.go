@@ -20,8 +20,9 @@ func TestCommitWaitsForLoadingCoordinator(t *testing.T) {
 	rejections := 0
 	b.ControlKey(int16(kmsg.OffsetCommit), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		rejections++
-		if rejections < 8 { // more often than sarama repeats a request
-			b.KeepControl()
+		b.KeepControl()
+		if rejections == 8 { // more often than sarama repeats a request
+			b.DropControl()
 		}
 		resp := r.ResponseKind().(*kmsg.OffsetCommitResponse)
 		resp.Topics = []kmsg.OffsetCommitResponseTopic{{
