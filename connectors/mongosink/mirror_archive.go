@@ -156,8 +156,10 @@ func (m *mirror) DropEqual(ctx context.Context, saved, copyName string) error {
 		return err
 	}
 	lookup := bson.D{
-		{Key: "from", Value: copyName}, {Key: "localField", Value: idColumn},
-		{Key: "foreignField", Value: idColumn}, {Key: "as", Value: "now"},
+		{Key: "from", Value: copyName},
+		{Key: "localField", Value: idColumn},
+		{Key: "foreignField", Value: idColumn},
+		{Key: "as", Value: "now"},
 	}
 	equal := mongo.Pipeline{
 		operation("$project", "old", "$$ROOT"),

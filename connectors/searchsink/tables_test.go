@@ -93,7 +93,8 @@ func TestLookupInEachShape(t *testing.T) {
 		prefix := s.Prefix(t)
 		k := open(t, s, prefix, "table.shape", shape, "schema.evolution", "evolve")
 		e := connectors.TableEvent{Kind: connectors.TableDescribed, Name: "shop.x", Partitions: 1}
-		if _, err := k.FollowTable(t.Context(), e, new(at(0, record.OpCreate, tab, record.Int(0), record.Int(0)))); err != nil {
+		sample := at(0, record.OpCreate, tab, record.Int(0), record.Int(0))
+		if _, err := k.FollowTable(t.Context(), e, &sample); err != nil {
 			t.Fatal(err)
 		}
 		for id := int64(1); id <= 2; id++ {

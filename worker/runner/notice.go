@@ -2,13 +2,12 @@ package runner
 
 import (
 	"context"
+	"encoding/json"
 	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
-
-	"encoding/json"
 
 	"github.com/millrace/millrace/internal/pipeline/guard"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"

@@ -261,7 +261,7 @@ func (c *catalog) noteEvent(t *table, e *tableevent.Event, next int64) {
 				t.Loaded = next
 			}
 		}
-	case connectors.StreamSynced:
+	case connectors.StreamSynced, connectors.SavedRowsRequest:
 	}
 	c.noteCovered(t, e, next)
 }

@@ -65,6 +65,7 @@ func Decode(m *kafka.Fetched) (*Event, error) {
 	case connectors.TableDescribed, connectors.TableReloadBegun, connectors.TableReloadEnded, connectors.TableDropped,
 		connectors.StreamSynced, omittedKind:
 		return &e, nil
+	case connectors.SavedRowsRequest: // only a signal brings it, so no message may
 	}
 	return nil, fmt.Errorf("the table event has the unknown kind %q: upgrade this node", e.Kind)
 }
