@@ -72,7 +72,7 @@ func (m *mirror) HasKeys(ctx context.Context, copyName string, keys follow.Keys,
 			delete(unmatched, name)
 		}
 		for _, name := range names {
-			// Under a collation, any key may be the one that has found a document with another spelling.
+			// A collation can match another spelling, so an unmatched document may belong to any key.
 			found = append(found, stored[name] || len(unmatched) > 0)
 		}
 	}

@@ -196,10 +196,12 @@ type tablePair struct {
 }
 
 func (t *streamTarget) pair(ctx context.Context, saved, copyName string) (p tablePair, err error) {
-	if p.saved, err = t.schema.presentTarget(ctx, saved); err != nil {
+	p.saved, err = t.schema.presentTarget(ctx, saved)
+	if err != nil {
 		return p, err
 	}
-	if p.copy, err = t.schema.presentTarget(ctx, copyName); err != nil {
+	p.copy, err = t.schema.presentTarget(ctx, copyName)
+	if err != nil {
 		return p, err
 	}
 	isLacking := func(name string) bool { return p.saved.Column(name) == nil }

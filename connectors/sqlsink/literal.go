@@ -57,7 +57,8 @@ func (t *sqlText) hasKey(keys []sqldb.Field, row record.Row) (string, error) {
 func (t *sqlText) tuple(keys []sqldb.Field, row record.Row) (literals []string, err error) {
 	literals = make([]string, len(keys))
 	for i, f := range keys {
-		if literals[i], err = t.comparable(f, row[f.At]); err != nil {
+		literals[i], err = t.comparable(f, row[f.At])
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -192,7 +192,8 @@ func (s *stream) serveRequest(ctx context.Context, e connectors.TableEvent, samp
 	if err == nil {
 		_, err = s.follower.FollowTable(ctx, e, sample)
 	}
-	if s.txn.inEvent = false; err == nil {
+	s.txn.inEvent = false
+	if err == nil {
 		err = s.txn.commit(ctx)
 	}
 	if err != nil {

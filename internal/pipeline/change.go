@@ -259,7 +259,7 @@ func (c *change) requestLoads(l *layout) {
 
 // request adds a request to each source.
 func (c *change) request(l *layout, r connectors.ReloadRequest) {
-	// The plan shows what other steps do to the rows, but not what another source lacks.
+	// The plan shows the effects of new steps, but not the rows missing from a new source.
 	if c.stranded != "" || c.hasOtherSources() {
 		r.Removal = connectors.RemoveFew
 	} else {

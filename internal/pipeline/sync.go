@@ -70,7 +70,7 @@ func (s *Service) Sync(ctx context.Context, name string, token int64) (*api.Pipe
 	}
 }
 
-// probeCopies finds the copies that somebody has emptied. A SQL sink does not notice that.
+// probeCopies finds emptied copies, which a SQL sink does not notice.
 func (s *Service) probeCopies(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()

@@ -78,7 +78,8 @@ func (s *side) readAllKeys(ctx context.Context, each func([]sql.RawBytes)) (err 
 	if s.Scan != nil {
 		return s.scanRows(ctx, func(values []sql.RawBytes) error { each(values); return nil })
 	}
-	if s.filtered, err = s.filterSQL(all); err != nil {
+	s.filtered, err = s.filterSQL(all)
+	if err != nil {
 		return err
 	}
 	return s.query(ctx, s.selects(s.keys, "1=1"), each)

@@ -215,8 +215,8 @@ func (s *State) brokenBy() string {
 	return s.Continuity.Break
 }
 
-// newAdmission decides what the records with a mark need. A change of a table without a key names
-// the whole row that it removes, so it cannot replace an unrelated one.
+// newAdmission decides whether the records with a mark must save or spare rows. Without a key, a
+// change names the whole former row, so it cannot replace an unrelated one.
 func (g *gate) newAdmission(ctx context.Context, table string, mark guard.Mark, src *record.Table) (*admission, error) {
 	a := &admission{table: table, mark: mark, keys: Keys{Table: src}}
 	if !src.HasKey() || g.f.Shape == tables.History {

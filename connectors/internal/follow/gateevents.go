@@ -23,11 +23,11 @@ func (e saver) incident() string {
 	return cmp.Or(e.Gap, strings.ReplaceAll(e.Reload, " ", "_"), e.s.brokenBy(), "event "+e.asideName("", e.s))
 }
 
-// isAutomatic reports whether the event must save what it replaces.
+// isAutomatic reports whether the event must save the former rows.
 func (e saver) isAutomatic() bool { return e.isActive() && (!e.Ordered || e.s.brokenBy() != "") }
 
-// mayGoAhead reports whether somebody has asked for the event, so that it needs no question if rows
-// cannot be saved.
+// mayGoAhead reports whether a user or an unbroken log has ordered the event. It then needs no
+// question if rows cannot be saved.
 func (e saver) mayGoAhead() bool {
 	removal, byUser := e.removal()
 	isDoubtful := e.Gap != "" || e.Doubted || e.s.brokenBy() != ""

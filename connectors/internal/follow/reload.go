@@ -224,7 +224,8 @@ func (e reloader) removeStale(ctx context.Context, all []*State) (err error) {
 	case s.Ended.Keeps != "":
 		return nil
 	}
-	if e.kept, err = saver(e).keptTable(ctx); err != nil {
+	e.kept, err = saver(e).keptTable(ctx)
+	if err != nil {
 		return err
 	}
 	if spared, err := guardian(e).spareReloaded(ctx, stamp); spared || err != nil {

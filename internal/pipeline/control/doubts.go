@@ -7,7 +7,7 @@ import "time"
 type Doubts struct {
 	// Skipped means that a user has discarded a change on its way to the copy.
 	Skipped bool `json:"skipped,omitempty"`
-	// RowsGone means that somebody has emptied or dropped the copy.
+	// RowsGone means that the copy was emptied or dropped in the target.
 	RowsGone bool `json:"rows_gone,omitempty"`
 	// Examined means that a comparison has followed the latest doubt, and has left it open.
 	Examined bool `json:"examined,omitempty"`

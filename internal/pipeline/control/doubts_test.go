@@ -15,7 +15,8 @@ func saved(rows int64) act { return func(s *story) { s.facts.Saved = rows } }
 // restarted leaves only the stored part of the copy's state.
 func restarted(s *story) {
 	stored, err := json.Marshal(s.Copy)
-	if s.Copy = (Copy{}); err != nil || json.Unmarshal(stored, &s.Copy) != nil {
+	s.Copy = Copy{}
+	if err != nil || json.Unmarshal(stored, &s.Copy) != nil {
 		panic("the state of a copy does not survive its JSON")
 	}
 }

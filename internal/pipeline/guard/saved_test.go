@@ -7,7 +7,8 @@ import (
 )
 
 func TestSideNames(t *testing.T) {
-	for _, name := range []string{"orders", "shop.orders", "", strings.Repeat("ä", 40), "a__saved_1", "a__kept_0123456g"} {
+	long := strings.Repeat("ä", 40)
+	for _, name := range []string{"orders", "shop.orders", "", long, "a__saved_1", "a__kept_0123456g"} {
 		if IsSideName(name) {
 			t.Errorf("%q counts as a table of saved or kept rows", name)
 		}

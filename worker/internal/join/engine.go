@@ -87,7 +87,7 @@ func (g *engine) setOrigin(ctx context.Context, origin string) (err error) {
 	return err
 }
 
-// setMark writes the marked results if somebody else has ordered the next ones.
+// setMark writes the pending results before the mark changes.
 func (g *engine) setMark(ctx context.Context, mark guard.Mark) (err error) {
 	if mark != g.mark {
 		err = g.write(ctx)
