@@ -61,8 +61,8 @@ type TableEvent struct {
 	Automatic bool `json:"automatic,omitempty"`
 	// Doubted means that the source may have missed changes of the table, until its next reload has ended.
 	Doubted bool `json:"doubted,omitempty"`
-	// Shortfall, of a TableDescribed, announces the deletes up to the table's next event. It is nil
-	// unless a complete delivery lacks rows.
+	// Shortfall, of a TableDescribed, says that the deletes up to the table's next event are those of the
+	// rows that a complete delivery lacks. It is nil otherwise.
 	Shortfall *Shortfall `json:"shortfall,omitempty"`
 	// New marks the first event of a table that has appeared after the source's start. With
 	// TableDescribed, the log has all its rows.
@@ -98,6 +98,11 @@ type TableEvent struct {
 	// Ordered is set unless the event is Automatic or limited, or has a Gap. Without it, a pipeline's sink saves
 	// the rows that the event replaces.
 	Ordered bool `json:"ordered,omitempty"`
+	// EndsHiddenReload marks a TableDescribed that stands for the end of a reload. A function with state
+	// may drop the rows that it has seen before, so no sink behind it may remove rows after a reload.
+	// Unswept means that the copy may then keep rows which the source no longer has.
+	EndsHiddenReload bool `json:"ends_hidden_reload,omitempty"`
+	Unswept          bool `json:"unswept,omitempty"`
 	// Request, of a SavedRowsRequest, is JSON that only Millrace's own sinks read.
 	Request string `json:"request,omitempty"`
 	// Stream is set if the event comes from a stream topic. There is then only one copy of it.
@@ -110,6 +115,8 @@ type TableEvent struct {
 // Shortfall describes deletes that come from no log, and whose share of a copy only its sink can judge.
 type Shortfall struct {
 	// RowsMax has, by the sink's name, the most rows that the deletes can remove from its copy.
+	//
+	// Deprecated: Sinks count these rows themselves, and Millrace's sources leave it empty.
 	RowsMax map[string]int64 `json:"rows_max"`
 	// Of is the number of rows that the source had before the deletes, or 0 if that is unknown.
 	Of int64 `json:"of,omitempty"`

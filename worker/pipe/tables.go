@@ -82,11 +82,23 @@ func rowsOf(in []kafka.Fetched, samples bool) (rows []kafka.Fetched, origins []i
 				continue
 			}
 			m = e.Sample.Row(m)
-			m.Headers = append(m.Headers, kafka.Header{Key: tableevent.SampleMark, Value: []byte("true")})
+			m.Headers = append(m.Headers, kafka.Header{Key: tableevent.SampleMark, Value: []byte(sampleMarkOf(e))})
 		}
 		rows, origins = append(rows, m), append(origins, i)
 	}
 	return rows, origins, events
+}
+
+// sampleMarkOf returns the value of tableevent.SampleMark. The log has all rows of a new table.
+func sampleMarkOf(e *tableevent.Event) string {
+	isNew := e.New && e.Kind == connectors.TableDescribed && e.Reload == ""
+	switch {
+	case e.Kind != connectors.TableReloadEnded && !e.EndsHiddenReload && !isNew:
+		return "true"
+	case e.For == "":
+		return tableevent.SampleOfLoad
+	}
+	return tableevent.SampleOfNarrowLoad
 }
 
 // eventOutcome returns the event e of message m with the function's version of its sample. Without one, the event

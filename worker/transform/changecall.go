@@ -58,6 +58,9 @@ func newChangeCaller(ctx context.Context, o *Options, options *transformv1.Chang
 	if !k.runner.destination {
 		k.runner.oldRows = oldRowsOfFunction(o.OldRows, options)
 	}
+	if isOpaque := !options.Deterministic || options.State; isOpaque && !k.runner.destination && o.columns != nil {
+		k.runner.effects = o.columns.effects
+	}
 	if options.Packed {
 		k.packer = &packer{}
 	}

@@ -41,6 +41,8 @@ type changeRunner struct {
 	ignoresBefore bool
 	// oldRows is nil unless the handler also gets old rows.
 	oldRows *oldRowPolicy
+	// effects is nil unless comparisons need to know what the handler changes.
+	effects *change.EffectLog
 	call    changeCall
 }
 
@@ -73,6 +75,8 @@ type changeCall struct {
 	groupCount uint32
 	// subject caches the subject of the topic subjectOf.
 	subjectOf, subject string
+	// noted is the memory of noteEffect.
+	noted []change.Result
 
 	sent    arena.Arena[transformv1.Change]
 	results arena.Arena[transformv1.ChangeResult]
@@ -82,6 +86,7 @@ type changeCall struct {
 func (c *changeCall) end() {
 	clear(c.pending)
 	clear(c.groups)
+	clear(c.noted)
 	c.batch.Changes, c.batch.States, c.pending, c.groupCount = c.batch.Changes[:0], nil, c.pending[:0], 0
 	c.batch.Transactions = nil
 	c.sent.Reset()
@@ -139,6 +144,7 @@ func (c *changeCall) finish(in []kafka.Fetched, out []pipe.Outcome, results []*t
 				p.old.results = r.Changes
 			}
 		default:
+			c.noteEffect(m, p, results[p.sent])
 			err = c.addResult(o, m, p, results[p.sent])
 		}
 		if i+1 == len(c.pending) || c.pending[i+1].message != p.message {

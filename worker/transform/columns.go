@@ -19,12 +19,16 @@ import (
 type columnStore struct {
 	deps     runner.Deps
 	returned *change.Returned
-	// prefix begins the names of the version's notes.
-	prefix string
+	// effects is nil except for a deployed function in a pipeline.
+	effects *change.EffectLog
+	// version is part of the names of the notes.
+	version string
 
 	mu     sync.Mutex
 	loaded bool
 }
+
+const columnNotePrefix = "columns/"
 
 // columnNote is the stored form of one table.
 type columnNote struct {
@@ -37,7 +41,7 @@ func newColumnStore(d runner.Deps, version ...any) *columnStore {
 	if d.OffsetsTopic == "" {
 		return nil
 	}
-	return &columnStore{deps: d, returned: change.NewReturned(), prefix: "columns/" + shortHash(version...) + "/"}
+	return &columnStore{deps: d, returned: change.NewReturned(), version: shortHash(version...)}
 }
 
 func shortHash(values ...any) string {
@@ -59,7 +63,7 @@ type columnNotes struct {
 	release func(error)
 }
 
-// around runs a call of the function, and returns when the new columns of its results are durable.
+// around runs a call of the function, and returns when its new columns and effects are durable.
 func (n *columnNotes) around(ctx context.Context, call func() ([]pipe.Outcome, error)) ([]pipe.Outcome, error) {
 	if n.store == nil {
 		return call()
@@ -71,9 +75,13 @@ func (n *columnNotes) around(ctx context.Context, call func() ([]pipe.Outcome, e
 	if err != nil {
 		return nil, err
 	}
-	return out, n.store.returned.Save(func(tables map[change.OutputTable][]change.ReturnedColumn) error {
-		return n.save(ctx, tables)
+	err = n.store.returned.Save(func(tables map[change.OutputTable][]change.ReturnedColumn) error {
+		return n.saveColumns(ctx, tables)
 	})
+	if err == nil && n.store.effects != nil {
+		err = n.store.effects.Save(func(effects []change.EffectNote) error { return n.saveEffects(ctx, effects) })
+	}
+	return out, err
 }
 
 func (n *columnNotes) connect(ctx context.Context) error {
@@ -101,27 +109,43 @@ func (n *columnNotes) load(ctx context.Context) error {
 	stored, err := n.notes.Load(ctx)
 	for name, value := range stored {
 		var note columnNote
-		if strings.HasPrefix(name, s.prefix) && json.Unmarshal(value, &note) == nil {
+		if strings.HasPrefix(name, columnNotePrefix+s.version+"/") && json.Unmarshal(value, &note) == nil {
 			s.returned.Restore(note.Table, note.Columns)
 		}
+	}
+	if s.effects != nil {
+		s.effects.Restore(stored)
 	}
 	s.loaded = err == nil
 	return err
 }
 
-func (n *columnNotes) save(ctx context.Context, tables map[change.OutputTable][]change.ReturnedColumn) error {
-	if err := n.connect(ctx); err != nil {
-		return err
-	}
+func (n *columnNotes) saveColumns(ctx context.Context, tables map[change.OutputTable][]change.ReturnedColumn) error {
 	var list []connectors.Note
 	for table, columns := range tables {
-		value, err := json.Marshal(columnNote{table, columns})
-		if err != nil {
-			return err
-		}
-		// Each task has its own notes, or it would overwrite the columns that only another task has seen.
-		name := fmt.Sprintf("%s%d/%s", n.store.prefix, n.store.deps.Task, shortHash(table))
-		list = append(list, connectors.Note{Name: name, Value: value})
+		list = append(list, n.store.note(columnNotePrefix, table, columnNote{table, columns}))
+	}
+	return n.save(ctx, list)
+}
+
+func (n *columnNotes) saveEffects(ctx context.Context, effects []change.EffectNote) error {
+	var list []connectors.Note
+	for _, effect := range effects {
+		list = append(list, n.store.note(change.EffectNotePrefix, effect.EffectID, effect))
+	}
+	return n.save(ctx, list)
+}
+
+// note returns a table's note. Each task has its own, or it would overwrite what only another has seen.
+func (s *columnStore) note(prefix string, table, content any) connectors.Note {
+	value, _ := json.Marshal(content) // it has only text and flags
+	name := fmt.Sprintf("%s%s/%d/%s", prefix, s.version, s.deps.Task, shortHash(table))
+	return connectors.Note{Name: name, Value: value}
+}
+
+func (n *columnNotes) save(ctx context.Context, list []connectors.Note) error {
+	if err := n.connect(ctx); err != nil {
+		return err
 	}
 	return n.notes.Save(ctx, list...)
 }

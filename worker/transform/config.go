@@ -15,6 +15,7 @@ import (
 	spec "github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/auth/tlsfile"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/function/fleet"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/pipe"
@@ -253,6 +254,9 @@ func edition(f *clusterv1.Function, version *clusterv1.FunctionVersion, raw map[
 		return plan, redact.Error(err)
 	}
 	o.Named, o.Usage, o.columns = true, usage, newColumnStore(d, version.Digest, o.Config)
+	if o.columns != nil && d.Pipeline != "" {
+		o.columns.effects = change.NewEffectLog(raw[spec.Name])
+	}
 	for _, set := range more {
 		set(&o)
 	}

@@ -15,8 +15,11 @@ const (
 	FormerStreamHeader = "millrace.stream.former"
 	// SnapshotHeader marks the rows of a snapshot. Its value is "true".
 	SnapshotHeader = "snapshot"
-	// SampleMark is the header that tells a function that a row is invented. Its value is "true".
-	SampleMark = "millrace.sample"
+	// SampleMark is the header that tells a function that a row is invented. Its value is "true",
+	// or SampleOfLoad or SampleOfNarrowLoad if the event ends a load for all or some sinks.
+	SampleMark         = "millrace.sample"
+	SampleOfLoad       = "load"
+	SampleOfNarrowLoad = "narrow-load"
 )
 
 // commitEvent is the event that follows the last record of one or more source transactions.
