@@ -93,7 +93,7 @@ func (w *Worker) task(
 		if t := sourceOffsetsTopic(p, v); t != "" {
 			d.OffsetsTopic = t
 		}
-		if p = tabular.AdaptWithFilters(p, resolved, transform.NewRowTest); p.Adapt != nil {
+		if p = tabular.Adapt(p, resolved); p.Adapt != nil {
 			own := *p
 			p.Adapt(&own, resolved)
 			p = &own

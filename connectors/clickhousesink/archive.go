@@ -30,6 +30,14 @@ func hasKeyIn(tgt *target, other string) string {
 	return fmt.Sprintf("((%s) IN (SELECT %[1]s FROM %s))", keySQL(tgt), quote(other))
 }
 
+// onlyIn returns the further condition for follow.Stale.Only.
+func onlyIn(tgt *target, other string) string {
+	if other == "" {
+		return ""
+	}
+	return " AND " + hasKeyIn(tgt, other)
+}
+
 // keyChunk has the keys for one statement.
 type keyChunk struct {
 	tuples []string
@@ -109,7 +117,7 @@ func (ed *tableEditor) SaveKeys(ctx context.Context, from string, keys follow.Ke
 }
 
 // SaveAll implements follow.Archive.
-func (ed *tableEditor) SaveAll(ctx context.Context, from string, shard follow.Shard, to follow.Destination) error {
+func (ed *tableEditor) SaveAll(ctx context.Context, from string, which follow.Stale, to follow.Destination) error {
 	if ed.cfg.mode.insert {
 		return nil
 	}
@@ -117,7 +125,7 @@ func (ed *tableEditor) SaveAll(ctx context.Context, from string, shard follow.Sh
 	if err != nil {
 		return err
 	}
-	return ed.rebuilder.copyInto(ctx, to.Table, b, rows+inShard(shard))
+	return ed.rebuilder.copyInto(ctx, to.Table, b, rows+inShard(which.Shard)+onlyIn(b.tgt, which.Only))
 }
 
 // prepareSaving creates or extends the destination. It returns its blueprint, and the FROM clause
@@ -167,7 +175,8 @@ func (ed *tableEditor) ensureLike(ctx context.Context, b *blueprint, table strin
 
 // DropEqual implements follow.Archive. It copies the other rows to a new table, because replicated
 // tables refuse a mutation that reads another table.
-func (ed *tableEditor) DropEqual(ctx context.Context, saved, copyName string) error {
+func (ed *tableEditor) DropEqual(ctx context.Context, from follow.Destination, copyName string) error {
+	saved := from.Table
 	b, rows, err := ed.planCopy(ctx, saved)
 	if err != nil {
 		return err

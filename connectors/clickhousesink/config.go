@@ -73,7 +73,7 @@ func (cfg *taskConfig) staleRows(tgt *target, rows follow.Stale) string {
 	if rows.Stamp > 0 {
 		from += fmt.Sprintf(" AND ifNull(%s, 0) < %d", follow.StampColumn, rows.Stamp)
 	}
-	from += inShard(rows.Shard)
+	from += inShard(rows.Shard) + onlyIn(tgt, rows.Only)
 	if rows.Except != "" {
 		from += " AND NOT " + hasKeyIn(tgt, rows.Except)
 	}

@@ -2,9 +2,7 @@ package connectortest
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
@@ -70,35 +68,6 @@ func guardKeptCase(r *eventRun) {
 	r.expect("t", "val")
 }
 
-// lack removes the rows that a complete delivery lacks.
-func (s *sourceTable) lack(keys ...int) {
-	s.r.t.Helper()
-	shortfall := &connectors.Shortfall{RowsMax: map[string]int64{s.r.connector: int64(len(keys))}}
-	s.under(func(e *connectors.TableEvent) { e.Shortfall = shortfall }, func() { s.event(connectors.TableDescribed) })
-	s.r.stop()
-	for _, key := range keys {
-		s.remove(key)
-	}
-	s.event(connectors.TableDescribed)
-}
-
-func guardShortfallCase(r *eventRun) {
-	t := r.create("t", twoColumns, cells(1, 1), cells(2, 2), cells(3, 3))
-	t.lack(3)
-	r.expectQuestion()
-	t.lack(1, 2)
-	r.expect("t", "val", "1", "2")
-	r.expectQuestion("up to 2 of the 2 rows")
-	t.put(4, 4)
-	t.remove(4)
-	r.expect("t", "val", "1", "2")
-	t.loadAs(confirmed, cells(2, 2))
-	r.expect("t", "val", "2")
-	t.lack(2)
-	t.loadAs(keeping)
-	r.expect("t", "val", "2")
-}
-
 // guardRestoredCase has a table that vanishes, returns empty with other columns, and is restored.
 func guardRestoredCase(r *eventRun) {
 	r.config["drop.enabled"] = "true"
@@ -150,34 +119,4 @@ func guardKeylessCase(r *eventRun) {
 	t.loadAs(confirmed, cells("a", 1), cells("a", 1))
 	t.loadAs(limited, cells("a", 1))
 	r.expect("t", "val", "1")
-}
-
-// guardNumberedCase has a table without a key, whose rows get new numbers in each reload.
-func guardNumberedCase(r *eventRun) {
-	t := r.create("t", "0 _millrace_row* bigint; 1 val int")
-	t.put(101, 1)
-	t.put(102, 2)
-	t.loadAs(limited, cells(1, 1), cells(2, 2))
-	r.expectQuestion()
-	t.loadAs(limited)
-	r.expect("t", "val", "1", "2")
-	r.expectQuestion("2 of the 2 rows")
-	backup := regexp.MustCompile(`__old_\w+`).FindString(fmt.Sprint(r.findings))
-	t.put(103, 3)
-	t.loadAs(keeping, cells(1, 3))
-	r.expect("t", "val", "3")
-	r.expect("t"+backup, "val", "1", "2")
-
-	// The rows that have come after an answer are not in its backup.
-	t.loadAs(keeping)
-	values := []string{"3"}
-	for value := 40; value < 52; value++ {
-		t.put(200+value, value)
-		values = append(values, strconv.Itoa(value))
-	}
-	t.loadAs(limited, cells(1, 9))
-	r.expect("t", "val", "9")
-	r.expectQuestion("12 of the 13 rows")
-	r.expect("t"+regexp.MustCompile(`__old_\w+`).FindString(fmt.Sprint(r.findings)), "val", values...)
-	t.loadAs(keeping, cells(1, 9))
 }

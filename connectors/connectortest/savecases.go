@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
@@ -240,12 +241,14 @@ func savesNothingCase(r *eventRun) {
 // keepsKeysCase keeps two rows, which then outlast a migration, and hide no other difference.
 func keepsKeysCase(r *eventRun) {
 	t := r.createInPipeline(twoColumns, cells(1, 10), cells(2, 20), cells(3, 30), cells(4, 40))
-	t.by(guard.Mark{By: guard.ByKeep}, func() {
+	r.request(guard.Request{Keep: t.rowsWithKeys(1, 2, 5)})
+	t.by(guard.Mark{Incident: "repair"}, func() {
 		t.put(1, 11)
 		t.remove(2)
 		t.put(5, 50)
 	})
 	r.expect("t", "val", "10", "20", "30", "40", "50")
+	r.expectNothingSaved()
 	t.alter("1 number* bigint; 2 val bigint")
 	t.by(guard.Mark{By: guard.ByOrderedReload}, func() { t.load(cells(1, 11), cells(3, 31), cells(5, 50)) })
 	r.expect("t", "val", "10", "20", "31", "50")
@@ -255,4 +258,126 @@ func keepsKeysCase(r *eventRun) {
 	r.request(guard.Request{Release: []string{"shop." + r.prefix + "t"}})
 	t.by(guard.Mark{Incident: "repair"}, func() { t.remove(2) })
 	r.expectSaved("val", "20")
+}
+
+// rowsWithKeys names rows as a comparison does. The table's key is its first column.
+func (s *sourceTable) rowsWithKeys(keys ...int64) *guard.Rows {
+	key := *s.table
+	key.Columns = key.Columns[:1]
+	rows := &guard.Rows{Topic: s.r.topicPrefix + s.topic(), Table: &key}
+	for _, value := range keys {
+		rows.Add(record.Row{record.Int(value)})
+	}
+	return rows
+}
+
+func removesKeysCase(r *eventRun) {
+	t := r.createInPipeline(twoColumns, cells(1, 10), cells(2, 20), cells(3, 30))
+	for range 2 {
+		r.request(guard.Request{Remove: t.rowsWithKeys(1, 3, 7), Mark: guard.Mark{Incident: "repair"}.String()})
+	}
+	r.expect("t", "val", "20")
+	r.expectSaved("val", "10", "30")
+	t.put(1, 11)
+	r.expect("t", "val", "11", "20")
+}
+
+// deliver runs the deletes of a complete delivery, with a restart of the task before them.
+func (s *sourceTable) deliver(deletes func()) {
+	s.r.t.Helper()
+	announce := func(e *connectors.TableEvent) { e.Ordered, e.Shortfall = true, &connectors.Shortfall{} }
+	s.under(announce, func() { s.event(connectors.TableDescribed) })
+	s.r.stop()
+	s.by(guard.Mark{Incident: "delivery"}, deletes)
+	s.event(connectors.TableDescribed)
+}
+
+// lack removes the rows that a complete delivery lacks.
+func (s *sourceTable) lack(keys ...int) {
+	s.r.t.Helper()
+	s.deliver(func() {
+		for _, key := range keys {
+			s.remove(key)
+		}
+	})
+}
+
+func deliveryCase(r *eventRun) {
+	t := r.createInPipeline(twoColumns, cells(1, 1), cells(2, 2), cells(3, 3))
+	t.lack(3, 7, 8)
+	r.expectQuestion()
+	r.request(guard.Request{Discard: []string{r.expectSaved("val", "3").Name}})
+	t.lack(1, 2)
+	r.expect("t", "val", "1", "2")
+	r.expectQuestion("lacks 2 of the 2 rows")
+	t.put(2, 20) // the next delivery has one of them again
+	t.event(connectors.TableDescribed)
+	r.expectQuestion()
+	r.expect("t", "val", "20")
+
+	t.deliver(func() { // a function can delete a row, and write it again
+		t.remove(2)
+		t.put(2, 21)
+	})
+	r.expect("t", "val", "21")
+	t.lack(2)
+	r.expectQuestion("lacks 1 of the 1 rows")
+	t.reloadAutomatically(keeping)
+	r.expectQuestion()
+	r.expect("t", "val", "21")
+	t.lack(2)
+	t.reloadAutomatically(confirmed)
+	r.expectQuestion()
+	r.expect("t", "val")
+}
+
+// hiddenAnswerCase has a function with state, behind which an answer comes without a reload.
+func hiddenAnswerCase(r *eventRun) {
+	t := r.createInPipeline(twoColumns, cells(1, 1), cells(2, 2))
+	answer := func(terms func(*connectors.TableEvent)) {
+		t.lack(1, 2)
+		r.expectQuestion("lacks 2 of the 2 rows")
+		t.under(terms, func() { t.event(connectors.TableDescribed) })
+		end := func(e *connectors.TableEvent) {
+			terms(e)
+			e.EndsHiddenReload = true
+		}
+		t.under(end, func() { t.event(connectors.TableDescribed) })
+		r.expectQuestion()
+	}
+	answer(keeping)
+	r.expect("t", "val", "1", "2")
+	answer(confirmed)
+	r.expect("t", "val")
+	r.expectSaved("val", "1", "2")
+}
+
+// guardNumberedCase has a table without a key, whose rows get new numbers in each reload.
+func guardNumberedCase(r *eventRun) {
+	t := r.createInPipeline("0 _millrace_row* bigint; 1 val int")
+	t.put(101, 1)
+	t.put(102, 2)
+	t.reloadAutomatically(limited, cells(1, 1), cells(2, 2))
+	r.expectQuestion()
+	r.request(guard.Request{Discard: []string{r.expectSaved("val", "1", "2").Name}})
+	t.reloadAutomatically(limited)
+	r.expect("t", "val", "1", "2")
+	r.expectQuestion("2 of the 2 rows")
+	t.reloadAutomatically(keeping)
+	r.expectQuestion()
+	r.expectNothingSaved()
+
+	// The answer was not about the rows that have come since.
+	values := []string{"1", "2"}
+	for value := 40; value < 52; value++ {
+		t.put(200+value, value)
+		values = append(values, strconv.Itoa(value))
+	}
+	t.reloadAutomatically(limited, cells(1, 1))
+	r.expect("t", "val", "1")
+	r.expectQuestion("13 of the 14 rows")
+	if saved := r.expectSaved("val", values...); !saved.Whole {
+		r.t.Fatalf("table %s would expire", saved.Name)
+	}
+	t.reloadAutomatically(keeping, cells(1, 1))
 }

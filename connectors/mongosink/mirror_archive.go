@@ -116,8 +116,8 @@ func (m *mirror) SaveKeys(ctx context.Context, from string, keys follow.Keys, to
 }
 
 // SaveAll implements follow.Archive.
-func (m *mirror) SaveAll(ctx context.Context, from string, shard follow.Shard, to follow.Destination) error {
-	return m.saveMatching(ctx, from, inShard(shard), to)
+func (m *mirror) SaveAll(ctx context.Context, from string, rows follow.Stale, to follow.Destination) error {
+	return m.forStale(ctx, rows, func(filter bson.D) error { return m.saveMatching(ctx, from, filter, to) })
 }
 
 func (m *mirror) saveMatching(ctx context.Context, from string, filter bson.D, to follow.Destination) error {
@@ -148,7 +148,8 @@ func mergeInto(collection, whenMatched string) bson.D {
 }
 
 // DropEqual implements follow.Archive.
-func (m *mirror) DropEqual(ctx context.Context, saved, copyName string) error {
+func (m *mirror) DropEqual(ctx context.Context, from follow.Destination, copyName string) error {
+	saved := from.Table
 	if err := m.waiting.settleCollection(ctx, copyName); err != nil {
 		return err
 	}

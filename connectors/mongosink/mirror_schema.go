@@ -263,8 +263,10 @@ func (m *mirror) Sweep(ctx context.Context, name string, rows follow.Stale) erro
 		return err
 	}
 	if err := m.waiting.changeBoth(ctx, name, func(c *mongo.Collection) error {
-		_, err := c.DeleteMany(ctx, staleFilter(rows))
-		return err
+		return m.forStale(ctx, rows, func(filter bson.D) error {
+			_, err := c.DeleteMany(ctx, filter)
+			return err
+		})
 	}); err != nil {
 		return err
 	}

@@ -28,21 +28,38 @@ func (m *mirror) Count(
 	if err := m.stampKept(ctx, name, rows); err != nil {
 		return found, err
 	}
-	collection := m.db.Collection(name)
-	found.Rows, err = collection.CountDocuments(ctx, staleFilter(rows))
-	if err != nil || found.Rows == 0 || len(key) == 0 {
-		return found, explain(err)
-	}
+	err = m.forStale(ctx, rows, func(filter bson.D) error {
+		count, err := m.db.Collection(name).CountDocuments(ctx, filter)
+		found.Rows += count
+		if err == nil && count > 0 && len(key) > 0 && len(found.Keys) == 0 {
+			found.Keys, err = m.exampleIDs(ctx, name, filter)
+		}
+		return explain(err)
+	})
+	return found, err
+}
+
+func (m *mirror) exampleIDs(ctx context.Context, name string, filter bson.D) (keys [][]string, _ error) {
 	var documents []bson.Raw
 	some := options.Find().SetLimit(follow.ExampleKeys).SetProjection(bson.D{{Key: "_id", Value: 1}})
-	cursor, err := collection.Find(ctx, staleFilter(rows), some)
+	cursor, err := m.db.Collection(name).Find(ctx, filter, some)
 	if err == nil {
 		err = cursor.All(ctx, &documents)
 	}
 	for _, d := range documents {
-		found.Keys = append(found.Keys, []string{strings.ReplaceAll(printID(d), `"`, "")})
+		keys = append(keys, []string{strings.ReplaceAll(printID(d), `"`, "")})
 	}
-	return found, explain(err)
+	return keys, err
+}
+
+// forStale passes filters that select the stale documents together. Only needs one for each page of keys.
+func (m *mirror) forStale(ctx context.Context, rows follow.Stale, use func(filter bson.D) error) error {
+	if rows.Only == "" {
+		return use(staleFilter(rows))
+	}
+	return m.forIDs(ctx, rows.Only, nil, func(ids bson.A) error {
+		return use(append(staleFilter(rows), fieldAmong(idColumn, ids)...))
+	})
 }
 
 // stampKept gives the kept documents the stamp of a reload, so that they are not stale.

@@ -44,18 +44,18 @@ func (t *task) HasKeys(ctx context.Context, _ string, keys follow.Keys, table st
 
 // SaveKeys implements follow.Archive.
 func (t *task) SaveKeys(ctx context.Context, from string, keys follow.Keys, to follow.Destination) error {
-	return t.saveMatching(ctx, from, object{"ids": object{"values": idsOf(keys)}}, follow.Shard{}, to.Table)
+	return t.saveMatching(ctx, from, object{"ids": object{"values": idsOf(keys)}}, follow.Stale{}, to.Table)
 }
 
 // SaveAll implements follow.Archive.
-func (t *task) SaveAll(ctx context.Context, from string, shard follow.Shard, to follow.Destination) error {
+func (t *task) SaveAll(ctx context.Context, from string, rows follow.Stale, to follow.Destination) error {
 	if t.v.Bool(keyIgnore) { // the sink only adds documents
 		return nil
 	}
-	return t.saveMatching(ctx, from, everything, shard, to.Table)
+	return t.saveMatching(ctx, from, everything, rows, to.Table)
 }
 
-func (t *task) saveMatching(ctx context.Context, from string, query object, shard follow.Shard, to string) error {
+func (t *task) saveMatching(ctx context.Context, from string, query object, rows follow.Stale, to string) error {
 	x, err := t.readIndex(ctx, from)
 	if err != nil || len(x.concrete) == 0 {
 		return err
@@ -66,8 +66,12 @@ func (t *task) saveMatching(ctx context.Context, from string, query object, shar
 	if err := t.ensureLike(ctx, x, to); err != nil {
 		return err
 	}
+	isNamed, err := t.selectIDs(ctx, rows)
+	if err != nil {
+		return err
+	}
 	return t.rewrite(ctx, from, query, func(h *hit) ([]*write, error) {
-		if !inShard(h.Source, shard) {
+		if !inShard(h.Source, rows.Shard) || !isNamed(h.ID) {
 			return nil, nil
 		}
 		doc, err := h.document()
@@ -102,11 +106,11 @@ func (t *task) ensureLike(ctx context.Context, x *index, name string) error {
 }
 
 // DropEqual implements follow.Archive.
-func (t *task) DropEqual(ctx context.Context, saved, copyName string) error {
+func (t *task) DropEqual(ctx context.Context, saved follow.Destination, copyName string) error {
 	var page []hit
-	err := t.rewrite(ctx, saved, everything, func(h *hit) (deletes []*write, err error) {
+	err := t.rewrite(ctx, saved.Table, everything, func(h *hit) (deletes []*write, err error) {
 		if page = append(page, *h); len(page) == pageSize {
-			deletes, err = t.deletesOfEqual(ctx, page, copyName)
+			deletes, err = t.deletesOfEqual(ctx, page, copyName, saved.KeysOnly)
 			page = nil
 		}
 		return deletes, err
@@ -114,7 +118,7 @@ func (t *task) DropEqual(ctx context.Context, saved, copyName string) error {
 	if err != nil {
 		return err
 	}
-	deletes, err := t.deletesOfEqual(ctx, page, copyName)
+	deletes, err := t.deletesOfEqual(ctx, page, copyName, saved.KeysOnly)
 	if err != nil {
 		return err
 	}
@@ -125,14 +129,16 @@ func (t *task) DropEqual(ctx context.Context, saved, copyName string) error {
 	return err
 }
 
-func (t *task) deletesOfEqual(ctx context.Context, saved []hit, copyName string) (deletes []*write, _ error) {
+func (t *task) deletesOfEqual(
+	ctx context.Context, saved []hit, copyName string, keysOnly bool,
+) (deletes []*write, _ error) {
 	places := make([]place, len(saved))
 	for i := range saved {
 		places[i] = place{copyName, saved[i].ID}
 	}
 	present, err := t.get(ctx, places, true)
 	for i, now := range present {
-		if old := &saved[i]; now.Found && haveSameValues(old.Source, now.Source) {
+		if old := &saved[i]; now.Found && (keysOnly || haveSameValues(old.Source, now.Source)) {
 			deletes = append(deletes, &write{place: place{old.Index, old.ID}, version: old.Version + 1})
 		}
 	}

@@ -16,7 +16,7 @@ func (t *task) rewriteStale(
 	if rows.Stamp > 0 {
 		query = object{"bool": object{"must_not": object{"range": object{follow.StampColumn: object{"gte": rows.Stamp}}}}}
 	}
-	kept, err := t.idsIn(ctx, rows.Except)
+	isNamed, err := t.selectIDs(ctx, rows)
 	if err != nil {
 		return err
 	}
@@ -26,11 +26,21 @@ func (t *task) rewriteStale(
 		if err == nil && h.Source == nil && needsSource {
 			err = fmt.Errorf("index %s has no _source, which shapes and shards need", h.Index)
 		}
-		if err != nil || kept[h.ID] || !inShard(h.Source, rows.Shard) || isPast(shape, old) {
+		if err != nil || !isNamed(h.ID) || !inShard(h.Source, rows.Shard) || isPast(shape, old) {
 			return nil, err
 		}
 		return change(h, old), nil
 	})
+}
+
+// selectIDs returns the test of Except and Only.
+func (t *task) selectIDs(ctx context.Context, rows follow.Stale) (func(id string) bool, error) {
+	except, err := t.idsIn(ctx, rows.Except)
+	if err != nil {
+		return nil, err
+	}
+	only, err := t.idsIn(ctx, rows.Only)
+	return func(id string) bool { return !except[id] && (rows.Only == "" || only[id]) }, err
 }
 
 // idsIn returns the IDs of an index's documents. The name may be empty.

@@ -125,8 +125,12 @@ func (t *streamTarget) SaveKeys(ctx context.Context, from string, keys follow.Ke
 }
 
 // SaveAll implements follow.Archive.
-func (t *streamTarget) SaveAll(ctx context.Context, from string, shard follow.Shard, to follow.Destination) error {
-	return t.saveWhere(ctx, from, t.sql.inShard(shard), to)
+func (t *streamTarget) SaveAll(ctx context.Context, from string, rows follow.Stale, to follow.Destination) error {
+	condition, err := t.staleCondition(ctx, from, rows)
+	if err != nil {
+		return err
+	}
+	return t.saveWhere(ctx, from, condition, to)
 }
 
 // saveWhere copies the rows that meet a condition, unless the other table has them already.
@@ -217,7 +221,8 @@ func (t *streamTarget) pair(ctx context.Context, saved, copyName string) (p tabl
 
 // DropEqual implements follow.Archive. Without a key, a row stays if it is saved more often than
 // the copy has it.
-func (t *streamTarget) DropEqual(ctx context.Context, saved, copyName string) error {
+func (t *streamTarget) DropEqual(ctx context.Context, from follow.Destination, copyName string) error {
+	saved := from.Table
 	p, err := t.pair(ctx, saved, copyName)
 	if err != nil {
 		return err

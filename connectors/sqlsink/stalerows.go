@@ -2,6 +2,7 @@ package sqlsink
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -21,17 +22,28 @@ func (t *tableEditor) Count(ctx context.Context, table string, rows follow.Stale
 	return t.countCurrent(ctx, table, condition, key)
 }
 
-// staleCondition selects the rows of a shard that are not kept.
+// staleCondition selects the rows of a shard that Except and Only allow.
 func (t *tableEditor) staleCondition(ctx context.Context, table string, rows follow.Stale) (string, error) {
 	condition := t.sql.inShard(rows.Shard)
-	if rows.Except == "" {
+	if rows.Except == "" && rows.Only == "" {
 		return condition, nil
 	}
 	tgt, err := t.schema.presentTarget(ctx, table)
-	if err != nil || len(tgt.Key) == 0 {
-		return condition, err
+	switch {
+	case err != nil:
+		return "", err
+	case len(tgt.Key) == 0 && rows.Only != "":
+		return "", fmt.Errorf("table %s has no primary key", table)
+	case len(tgt.Key) == 0:
+		return condition, nil
 	}
-	return condition + " AND NOT " + t.sql.hasPartner(table, rows.Except, keyNames(tgt)), nil
+	if rows.Except != "" {
+		condition += " AND NOT " + t.sql.hasPartner(table, rows.Except, keyNames(tgt))
+	}
+	if rows.Only != "" {
+		condition += " AND " + t.sql.hasPartner(table, rows.Only, keyNames(tgt))
+	}
+	return condition, nil
 }
 
 // countCurrent counts the rows that retire would change.

@@ -102,7 +102,7 @@ func (s *streamReader) takeRecord(ctx context.Context, r *record.Record, index i
 		return s.truncateCopy(ctx, r, read)
 	}
 	way, err := s.routeOf(r, read)
-	if err != nil || way.copy != nil && way.copy.Skips(read) {
+	if err != nil {
 		return err
 	}
 	if s.cascades.affected[way.copy] {

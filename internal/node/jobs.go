@@ -113,7 +113,8 @@ func (n *node) setUpWorkerEnd(ctx context.Context, l *remote.Link) {
 	dir := filepath.Join(n.v.String(config.NodeData), "comparisons")
 	pipelinecheck.Serve(l, pipelinecheck.Cluster{
 		Node: n.id, Log: n.log.With("component", "worker"), Kafka: brokers,
-		Steps: derive.Engine{Runtime: &stepRuntime{node: n, leader: l}, Dir: dir},
+		Steps:   derive.Engine{Runtime: &stepRuntime{node: n, leader: l}, Dir: dir},
+		Effects: &n.effects, OffsetsTopic: n.cluster.OffsetsTopic,
 	})
 	serveComparison(ctx, l, brokers)
 }

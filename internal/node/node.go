@@ -39,6 +39,7 @@ import (
 	"github.com/millrace/millrace/internal/telemetry/loglevel"
 	"github.com/millrace/millrace/internal/telemetry/logring"
 	"github.com/millrace/millrace/internal/telemetry/obs"
+	"github.com/millrace/millrace/internal/verify/pipelinecheck"
 	"github.com/millrace/millrace/internal/verify/remote"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker"
@@ -97,6 +98,7 @@ type node struct {
 	// undeclared has, by function, the digest of the last version that was not deterministic. Such a
 	// version starts only once.
 	undeclared sync.Map
+	effects    pipelinecheck.EffectCache
 }
 
 // Run runs a node until ctx ends or one of its parts fails.

@@ -30,6 +30,7 @@ func (n *node) setUpComparisons() func(context.Context) {
 		Kafka: pipelines.Kafka, StopConnector: pipelines.StopConnector, SetState: h.SetTarget,
 		PlanReverse: pipelines.PlanReverse, Pipeline: pipelines.Get, Supervisor: pipelines.Supervisor,
 		NewToken: pipelines.NewToken, Findings: pipelines.Findings, ReportSchema: pipelines.ReportSchema,
+		AskSink: pipelines.AskSink,
 	})
 	h.Comparer, pipelines.Proofs = n.compare, s.Proofs
 	pipelines.TakesTransactions, pipelines.IsDeterministic = n.takesTransactions, n.isDeterministic

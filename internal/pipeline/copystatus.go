@@ -70,8 +70,14 @@ var questions = map[control.Question]struct{ why, check string }{
 		"No comparison can tell whether the copy is right.",
 		"Confirm to load the table again through its steps, or keep the copy as it is.",
 	},
+	control.Unreloadable: {
+		"No comparison can tell whether the copy is right, and a reload does not help, because a function with state " +
+			"may drop the rows that it has seen.",
+		"Correct the copy yourself, or delete the pipeline and create it again with on_existing: replace, which " +
+			"discards the function's state.",
+	},
 	control.Unsaved: {
-		"A repair would delete rows of a table that a function creates, and cannot save them.",
+		"A repair would delete rows of a table that a function creates, and the pipeline saves no rows.",
 		"Check that the function is right, and that no application writes to that table.",
 	},
 	control.Displaced: {
@@ -100,6 +106,9 @@ func problemOfCopy(pipeline string, id control.ID, c control.Copy) (p health.Pro
 	if c.Doubts.RowsGone {
 		p.Message += " Somebody has emptied the copy."
 	}
+	if c.Doubts.Unswept {
+		p.Message += " The source has lost or replaced rows, which the copy may still have."
+	}
 	hasNewFunction := c.AnswerVersion != c.Version
 	switch {
 	case id.Table == "": // the connector that has lost records has the problem
@@ -114,6 +123,9 @@ func problemOfCopy(pipeline string, id control.ID, c control.Copy) (p health.Pro
 			p.Message, question.check = p.Message+" "+also.why, question.check+" "+also.check
 		}
 		p.Fix = question.check + answers(pipeline, id.Target, id.Table)
+		if c.Question == control.Unreloadable {
+			p.Fix = question.check + "\nTo accept the copy as it is: " + answerCommand("keep", pipeline, id.Target, id.Table)
+		}
 	case c.Phase == control.NeedsConfirmation || !c.Found.Exists() && !c.Hindered || c.InGap():
 		return p, false
 	case c.Phase != control.Differing:
@@ -122,6 +134,9 @@ func problemOfCopy(pipeline string, id control.ID, c control.Copy) (p health.Pro
 		p.Message += " Only a reload can repair that, and it would change rows that a user has kept."
 		p.Fix = "To give up the kept rows in all targets, also those of a table that it sums, run " +
 			shell.Command("millrace pipeline table reload", pipeline, id.Table)
+	case c.Unrepaired && c.Question == control.Unreloadable:
+		p.Message += " A repair has not made it equal, because a function with state may drop the rows that it has seen."
+		p.Fix = "Run " + verify + " to see the rows. " + questions[c.Question].check
 	case c.Unrepaired:
 		p.Message += " A repair has not made it equal."
 		p.Fix = "Run " + verify + " to see the rows. Stop whatever else changes them in the copy, and add --repair."
@@ -133,10 +148,12 @@ func problemOfCopy(pipeline string, id control.ID, c control.Copy) (p health.Pro
 
 // answers returns the lines with the two commands that answer a copy's question.
 func answers(pipeline, target, table string) string {
-	command := func(verb string) string {
-		return shell.Command("millrace pipeline "+verb, pipeline, table) + " --target " + target
-	}
-	return "\nTo make the copy equal: " + command("confirm") + "\nTo keep its rows: " + command("keep")
+	return "\nTo make the copy equal: " + answerCommand("confirm", pipeline, target, table) +
+		"\nTo keep its rows: " + answerCommand("keep", pipeline, target, table)
+}
+
+func answerCommand(verb, pipeline, target, table string) string {
+	return shell.Command("millrace pipeline "+verb, pipeline, table) + " --target " + target
 }
 
 // asks reports whether any copy waits for a confirmation.

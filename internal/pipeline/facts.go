@@ -85,6 +85,7 @@ func (o observation) stream(source, sink Member) control.Stream {
 	}
 	selected, damage, hasOneSource := selection(o.Spec), o.damageIn(sink), len(o.With(api.RoleSource)) == 1
 	saved := o.savedCounts(sink)
+	report, _ := o.savedReport(sink)
 	for _, task := range tasks {
 		hasLag := false
 		for _, t := range task.Tables {
@@ -98,7 +99,7 @@ func (o observation) stream(source, sink Member) control.Stream {
 				State: StateOf(t), Damage: damage[t.Table], Rows: t.RowsLoaded, RowsLoaded: t.RowsLoaded, Changes: t.Changes,
 				Loads:         control.Loads{First: t.RowsLoaded > 0, ReloadedUnixMS: t.ReloadedUnixMS},
 				MissedDeletes: task.MissedDeletes[t.Table], Queued: queued > 0, Parked: parkedTables[t.Table],
-				Saved: saved[t.Table].Rows, Saving: saved[t.Table].Uncounted,
+				Saved: saved[t.Table].Rows, Saving: saved[t.Table].Uncounted, Unswept: report.Unswept[t.Table],
 			}
 			if proof := o.proofs[copyID{source.Name, sink.Name, t.Table}]; proof != nil {
 				facts.Rows = max(facts.Rows, proof.Rows)

@@ -74,7 +74,10 @@ func (b *rulebook) rulesOf(id control.ID) copyRules {
 			continue
 		}
 		rules.policy.Stateful = rules.policy.Stateful || keepsState(step.Keys)
+		isOwnSum := step.sumTable() != "" && groupOf(route, step.sumTable()) == rules.policy.Group
+		rules.policy.HasSum = rules.policy.HasSum || isOwnSum
 		if function := step.Keys[keyFunction]; function != "" {
+			rules.policy.HidesReloads = rules.policy.HidesReloads || keepsState(step.Keys) && step.Applies(rules.policy.Root)
 			rules.functions = append(rules.functions, function)
 		}
 	}

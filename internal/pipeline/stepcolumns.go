@@ -22,11 +22,7 @@ func (d *definition) withStepColumns(members []Member) (_ []Member, changed bool
 		if m.Role != api.RoleSource || !m.AsSource().Records || m.Config[config.StepColumns] != "" {
 			continue
 		}
-		uses := d.columnUses()
-		if m.Config[config.TableComplete] != "" {
-			uses = append(uses, d.subsetUses(members)...)
-		}
-		if len(uses) > 0 {
+		if uses := d.columnUses(); len(uses) > 0 {
 			text, _ := json.Marshal(uses) // it has only JSON's types
 			members[i].Config = maps.Clone(m.Config)
 			members[i].Config[config.StepColumns], changed = string(text), true

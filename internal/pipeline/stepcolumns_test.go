@@ -72,36 +72,3 @@ func TestMappingsThatBuildRows(t *testing.T) {
 		}
 	}
 }
-
-func TestSubsetsOfCopies(t *testing.T) {
-	t.Parallel()
-	const filter, mask = "{mapping: 'row.a == 5'}", `{mapping: 'row.change("a", null)'}`
-	for steps, want := range map[string]string{
-		mask:                       "",
-		mask + "," + filter:        "2 false;",
-		filter + ", {function: f}": "1 false;1 truesink;",
-		"{function: f}," + filter:  "0 truesink;1 true;",
-
-		"{sum: {table: t, by: [a]}}":                                                      "0 true;",
-		"{function: f}, {sum: {table: t, by: [a]}}":                                       "0 truesink;0 truesink;",
-		"{join: {table: t, with: {up: {table: t, on: a=id, as: object}}}}":                "",
-		"{join: {table: t, with: {up: {table: t, on: a=id, as: object, missing: drop}}}}": "0 truereload;",
-		filter + ", {function: f, config: {transform.state.enabled: 'true'}}":             "1 falsesink;1 truesink;",
-
-		"{mapping: 'row.active'}":             "1 false;",
-		"{mapping: 'row.a > 1 ? row : drop'}": "1 false;",
-	} {
-		d, err := define(mustParse(t, "{pipeline: p, sources: [{url: 'file:///in/t.csv'}], steps: ["+steps+"], "+
-			"targets: [{name: a, url: 'postgres://u@db/copy'}, {name: b, url: 'https://hook/a'}]}"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		var got strings.Builder
-		for _, u := range d.subsetUses(d.expand(newLayout("", ""))) {
-			fmt.Fprint(&got, len(u.Subset.Mappings), u.Subset.Estimated, u.Subset.Judge, ";")
-		}
-		if got.String() != want {
-			t.Errorf("%s: got %q, want %q", steps, &got, want)
-		}
-	}
-}

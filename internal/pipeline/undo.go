@@ -125,6 +125,20 @@ func chooseSaved(p *Pipeline, all []savedEntry, in api.IncidentUndoRequest) ([]s
 	return all, nil
 }
 
+// AskSink is askSink for the name of a sink's connector.
+func (s *Service) AskSink(ctx context.Context, sink string, request guard.Request) error {
+	name, _, _ := strings.Cut(sink, ".")
+	p, err := s.Get(name)
+	if err != nil {
+		return err
+	}
+	at := slices.IndexFunc(p.Members, func(m Member) bool { return m.Name == sink })
+	if at < 0 {
+		return fault.New(fault.NotFound, "Pipeline %s no longer has the connector %s", name, sink)
+	}
+	return s.askSink(ctx, p, p.Members[at], request)
+}
+
 // askSink has a sink carry out a request for saved rows, and waits for its result.
 func (s *Service) askSink(ctx context.Context, p *Pipeline, sink Member, request guard.Request) error {
 	request.ID = rand.Text()

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/internal/verify/erase"
 )
 
 // The permit ends while the delete runs, as for a worker that freezes after its first question.
@@ -25,12 +27,13 @@ func TestDeleteNeedsPermitUntilCommit(t *testing.T) {
 		if _, err := c.Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.DeleteExtra(t.Context()); !errors.Is(err, withdrawn) {
+		rows := c.deletionOf([][]string{{"1"}})
+		if err := erase.Rows(t.Context(), rows); !errors.Is(err, withdrawn) {
 			t.Errorf("%s: the delete has returned %v", kind, err)
 		}
 		expect(t, run(t, o), 0, "extra id=1")
 		permits = 2
-		if err := c.DeleteExtra(t.Context()); err != nil {
+		if err := erase.Rows(t.Context(), rows); err != nil {
 			t.Fatal(err)
 		}
 		expect(t, run(t, o), 0)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // repairs is how often rows are repaired that differ again, or still; repairWait how long one repair may take.
@@ -19,7 +20,10 @@ const (
 // Repair makes the copy's rows like the source's where Run found them to differ. ask has rows read anew that meet a condition in the source's SQL, so
 // that they reach the copy on the way that all changes take, in order with them. Rows that only the copy has are deleted there; should the source
 // get such a row just then, it is found missing and read anew. With keep they stay.
-func (c *Comparison) Repair(ctx context.Context, ask func(ctx context.Context, where string) error, keep bool) error {
+func (c *Comparison) Repair(
+	ctx context.Context, ask func(ctx context.Context, where string) error,
+	erase func(context.Context, contract.Deletion) error, keep bool,
+) error {
 	if ask == nil {
 		return errors.New("a repair needs connectors on both sides")
 	}
@@ -48,8 +52,10 @@ func (c *Comparison) Repair(ctx context.Context, ask func(ctx context.Context, w
 			}
 		}
 		for keys := range slices.Chunk(extra, lookupRows) {
-			if err := c.sides[1].deleteRows(ctx, keys, c.permit); err != nil {
-				return err
+			if err := erase(ctx, c.deletionOf(keys)); err != nil && c.sides[1].Reader != nil {
+				return c.sides[1].readerError(err)
+			} else if err != nil {
+				return fmt.Errorf("%s: %w", c.sides[1].Place, err)
 			}
 		}
 		if len(lost) > 0 {
@@ -65,74 +71,16 @@ func (c *Comparison) Repair(ctx context.Context, ask func(ctx context.Context, w
 	return nil
 }
 
-func (c *Comparison) permit(ctx context.Context) error {
-	if c.o.Permit == nil {
-		return nil
-	}
-	return c.o.Permit(ctx)
-}
-
-// deleteRows deletes rows by their keys. A Reader may do that in the background.
-func (s *side) deleteRows(ctx context.Context, keys [][]string, permit func(context.Context) error) error {
-	where := s.among(keys) + s.filtered
+// deletionOf describes the copy's rows with some keys.
+func (c *Comparison) deletionOf(keys [][]string) contract.Deletion {
+	s := c.sides[1]
+	d := contract.Deletion{Where: s.among(keys) + s.filtered, Permit: c.o.Permit}
 	if s.Reader != nil {
-		return s.deleteVersions(ctx, where, permit)
+		d.Reader, d.Plan = s.Reader, s.described.PlanDelete
+	} else {
+		d.DB, d.Postgres, d.Quoted = s.DB, s.Postgres, s.Quoted()
 	}
-	if err := permit(ctx); err != nil {
-		return err
-	}
-	if err := s.deleteIfPermitted(ctx, where, permit); err != nil {
-		return fmt.Errorf("%s: %w", s.Place, err)
-	}
-	return nil
-}
-
-// deleteVersions is deleteIfPermitted without transactions. It chooses the versions of the rows
-// before it asks for the permit, so a late statement cannot delete a newer one (I10).
-func (s *side) deleteVersions(ctx context.Context, where string, permit func(context.Context) error) error {
-	statements, err := s.described.PlanDelete(ctx, where)
-	if err != nil {
-		return s.readerError(err)
-	}
-	if err := permit(ctx); err != nil {
-		return err
-	}
-	for _, statement := range statements {
-		if err := s.Reader.Query(ctx, statement, nil); err != nil {
-			return s.readerError(err)
-		}
-	}
-	return nil
-}
-
-// deleteIfPermitted asks for the permit while it holds the locks of the rows. So a process that
-// freezes at any point cannot delete a row that was written after the end of its permit (I10).
-func (s *side) deleteIfPermitted(ctx context.Context, where string, permit func(context.Context) error) error {
-	conn, err := s.DB.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	// The server ends the session of a frozen process, whose locks would stop the sink.
-	limitIdleTime := "SET LOCAL idle_in_transaction_session_timeout = '8s'"
-	if !s.Postgres {
-		limitIdleTime = "SET SESSION wait_timeout = 8"
-		defer func() { _, _ = conn.ExecContext(ctx, "SET SESSION wait_timeout = DEFAULT") }()
-	}
-	tx, err := conn.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback() }() // it does nothing after the commit
-	for _, statement := range []string{limitIdleTime, "DELETE FROM " + s.Quoted() + " WHERE " + where} {
-		if _, err := tx.ExecContext(ctx, statement); err != nil {
-			return err
-		}
-	}
-	if err := permit(ctx); err != nil {
-		return err
-	}
-	return tx.Commit()
+	return d
 }
 
 // mended waits until rows are equal, and returns those that are not in the end, as they are then.
@@ -224,22 +172,17 @@ func (c *Comparison) recheck(ctx context.Context) (done bool, err error) {
 	return false, nil
 }
 
-// DeleteExtra deletes the rows that Run has found only in the copy, if SQL can select them. The
-// caller must load the table afterwards, because the source may have got such a row meanwhile.
-func (c *Comparison) DeleteExtra(ctx context.Context) error {
-	if c.report.Extra == 0 || c.sides[1].scanOnly() {
-		return nil
-	}
-	var extra [][]string
-	for _, d := range c.report.Differences {
-		if d.Kind == Extra {
-			extra = append(extra, d.key)
+// CopyKeys returns the keys of the differing rows that the copy has, by the names of their columns.
+func (r *Report) CopyKeys(withChanged bool) (keys []map[string]string) {
+	for _, d := range r.Differences {
+		if d.Kind == Missing || d.Kind == Changed && !withChanged {
+			continue
 		}
-	}
-	for keys := range slices.Chunk(extra, lookupRows) {
-		if err := c.sides[1].deleteRows(ctx, keys, c.permit); err != nil {
-			return err
+		key := map[string]string{}
+		for i, value := range d.key[:min(len(d.key), len(d.Key))] {
+			key[d.Key[i].Column] = value
 		}
+		keys = append(keys, key)
 	}
-	return nil
+	return keys
 }

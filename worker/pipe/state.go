@@ -249,7 +249,7 @@ func (c *crew) hideReloads(in []kafka.Fetched) (err error) {
 		case e.Empties(): // the function may keep other rows in the copy, so the sink saves them
 			c.truncation, e.Ordered = e.Reload, false
 		case e.Reload != c.truncation:
-			c.hideReload(e)
+			hideReload(e)
 		}
 		var headers []kafka.Header
 		headers, err = e.Encode()
@@ -258,13 +258,10 @@ func (c *crew) hideReloads(in []kafka.Fetched) (err error) {
 	return err
 }
 
-func (c *crew) hideReload(e *tableevent.Event) {
-	if f := e.Unapplied("reloads do not pass a function with state"); f != nil {
-		f.Fix = "delete these rows from the copy; its other rows are right"
-		c.SetFindings("state "+e.Origin+" "+e.Name, *f)
-	}
-	if e.Kind == connectors.TableReloadEnded { // the log's changes count as ordered again
-		e.Doubted, e.Ordered = false, e.Gap == ""
+func hideReload(e *tableevent.Event) {
+	if e.Kind == connectors.TableReloadEnded {
+		e.EndsHiddenReload, e.Unswept = true, e.Cause != ""
+		e.Doubted, e.Ordered = false, e.Gap == "" // the log's changes count as ordered again
 	}
 	e.Kind, e.Reload, e.Cause = connectors.TableDescribed, "", ""
 }

@@ -88,7 +88,7 @@ func (p *Progress) Notice(text string) {
 // SavedRows replaces the guard.Report in the details.
 func (p *Progress) SavedRows(r guard.Report) {
 	text := ""
-	if len(r.Tables)+len(r.Results) > 0 {
+	if len(r.Tables)+len(r.Results)+len(r.Unswept) > 0 {
 		encoded, _ := json.Marshal(r) // it has only text and numbers
 		text = string(encoded)
 	}

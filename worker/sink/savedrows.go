@@ -36,8 +36,9 @@ type savedRows struct {
 	connectors.Notes
 	progress *runner.Progress
 
-	mu      sync.Mutex // guards: tables, results, waiting, proven
+	mu      sync.Mutex // guards: tables, unswept, results, waiting, proven
 	tables  map[string]guard.SavedTable
+	unswept map[string]int64
 	results []guard.Result
 	waiting []guard.Request
 	proven  map[string]string
@@ -49,7 +50,9 @@ type savedRows struct {
 }
 
 func newSavedRows(notes connectors.Notes, progress *runner.Progress) *savedRows {
-	return &savedRows{Notes: notes, progress: progress, tables: map[string]guard.SavedTable{}}
+	return &savedRows{
+		Notes: notes, progress: progress, tables: map[string]guard.SavedTable{}, unswept: map[string]int64{},
+	}
 }
 
 // Save implements connectors.Notes.
@@ -65,8 +68,22 @@ func (s *savedRows) Save(ctx context.Context, notes ...connectors.Note) error {
 			s.tables[note.Name], _ = guard.ReadSavedNote(note.Name, note.Value)
 			s.report()
 		}
+		if s.readUnswept(note.Name, note.Value) {
+			s.report()
+		}
 	}
 	return nil
+}
+
+// readUnswept reports whether a note is about an unswept reload. It needs the lock.
+func (s *savedRows) readUnswept(name string, value []byte) bool {
+	var unixMS int64
+	table, ok := strings.CutPrefix(name, guard.UnsweptNotePrefix)
+	if !ok || json.Unmarshal(value, &unixMS) != nil {
+		return false
+	}
+	s.unswept[table] = max(s.unswept[table], unixMS)
+	return true
 }
 
 // restore adds the tables of earlier tasks.
@@ -78,6 +95,7 @@ func (s *savedRows) restore(notes map[string]json.RawMessage) {
 		if table, ok := guard.ReadSavedNote(name, value); ok && !isNewer {
 			s.tables[name] = table
 		}
+		s.readUnswept(name, value)
 	}
 	s.isRestored = true
 	s.report()
@@ -85,7 +103,7 @@ func (s *savedRows) restore(notes map[string]json.RawMessage) {
 
 // report needs the lock.
 func (s *savedRows) report() {
-	r := guard.Report{Results: s.results}
+	r := guard.Report{Results: s.results, Unswept: maps.Clone(s.unswept)}
 	for _, name := range slices.Sorted(maps.Keys(s.tables)) {
 		if table := s.tables[name]; table.Name != "" {
 			r.Tables = append(r.Tables, table)

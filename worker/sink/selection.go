@@ -52,16 +52,11 @@ func (c *catalog) isForOthers(list string) bool {
 	return list != "" && !slices.Contains(strings.Split(list, ","), c.Connector)
 }
 
-// isExcepted reports whether this sink gets a reload in place of a change.
-func (c *catalog) isExcepted(m *kafka.Fetched) bool {
-	sinks := tableevent.ExceptedSinks(m.Headers)
-	return sinks != "" && !c.isForOthers(sinks)
-}
-
 // ownEvent returns an event as this sink applies it. Another sink's reload only describes the table.
 func (c *catalog) ownEvent(e tableevent.Event) tableevent.Event {
 	if c.isForOthers(e.For) {
 		e.Kind, e.Reload, e.Cause = connectors.TableDescribed, "", ""
+		e.EndsHiddenReload, e.Unswept = false, false
 	}
 	return e
 }
@@ -128,7 +123,7 @@ func (c *catalog) ignores(m *kafka.Fetched) bool {
 	case c.joinsLate() && !t.isDescribedAt(m.Offset):
 		return true
 	case tableevent.OriginOf(m.Headers) == tableevent.OriginLog:
-		return c.isExcepted(m) || t.Covered != nil && t.Covered.contains(m.Offset)
+		return t.Covered != nil && t.Covered.contains(m.Offset)
 	}
 	if sinks, ok := tableevent.Value(m.Headers, connectors.ForHeader); ok {
 		return c.isForOthers(string(sinks))

@@ -42,8 +42,7 @@ func (m *marker) markEvent(e *connectors.TableEvent) {
 	if m == nil {
 		return
 	}
-	e.Gap = m.openGap()
-	e.Ordered = !e.Automatic && !e.Doubted && e.Gap+e.Limited+e.Keeping == ""
+	tableevent.MarkEvent(e, m.openGap())
 	if e.Reload == "" || e.Kind == connectors.TableReloadEnded {
 		delete(m.reloads, e.Name)
 	} else {

@@ -16,40 +16,45 @@ import (
 
 // stateOf returns the state that a checked config asks for, or nil.
 func stateOf(v configdef.Values, d runner.Deps) *pipe.StateOptions {
+	o := &pipe.StateOptions{
+		Operator: func(tx *pipe.Transaction) (pipe.Operator, error) { return NewOperator(v, d, tx) },
+	}
 	switch {
 	case v.String(spec.JoinTable) != "":
-		return joinOf(v, d)
+		o.Purpose = "join " + v.String(spec.JoinTable)
+		parts, _ := spec.JoinParts(v)
+		for _, p := range parts {
+			o.Purpose += fmt.Sprintf("; %s %s %v=%v %s %v %s", p.Name, p.Table, p.RootOn, p.On, p.As, p.Columns, p.Missing)
+		}
 	case v.String(spec.AggregateTable) != "":
-		table := v.String(spec.AggregateTable)
-		a := join.Aggregate{
-			Table: tableNamed(table), By: v.List(spec.AggregateBy), Sum: v.List(spec.AggregateSum),
-			Into: v.String(spec.AggregateInto),
-		}
-		return &pipe.StateOptions{
-			Purpose:  fmt.Sprintf("aggregate %s by %v sum %v into %s", table, a.By, a.Sum, a.Into),
-			Operator: func(tx *pipe.Transaction) (pipe.Operator, error) { return join.NewAggregate(d, tx, a) },
-		}
+		o.Purpose = fmt.Sprintf("aggregate %s by %v sum %v into %s", v.String(spec.AggregateTable),
+			v.List(spec.AggregateBy), v.List(spec.AggregateSum), v.String(spec.AggregateInto))
 	case v.Bool(spec.State):
 		tables, _ := spec.TablePattern(v.String(spec.Tables))
 		return &pipe.StateOptions{Purpose: "function", Tables: tables}
+	default:
+		return nil
 	}
-	return nil
+	return o
 }
 
-func joinOf(v configdef.Values, d runner.Deps) *pipe.StateOptions {
-	root := v.String(spec.JoinTable)
-	o := &pipe.StateOptions{Purpose: "join " + root}
+// NewOperator returns the join or sum of a checked config. tx has the methods of a pipe.Transaction.
+func NewOperator(v configdef.Values, d runner.Deps, tx join.Transaction) (pipe.Operator, error) {
+	if v.String(spec.JoinTable) == "" {
+		return join.NewAggregate(d, tx, join.Aggregate{
+			Table: tableNamed(v.String(spec.AggregateTable)), By: v.List(spec.AggregateBy),
+			Sum: v.List(spec.AggregateSum), Into: v.String(spec.AggregateInto),
+		})
+	}
 	given, _ := spec.JoinParts(v)
 	var parts []join.Part
 	for _, p := range given {
-		o.Purpose += fmt.Sprintf("; %s %s %v=%v %s %v %s", p.Name, p.Table, p.RootOn, p.On, p.As, p.Columns, p.Missing)
 		parts = append(parts, join.Part{
 			Name: p.Name, Table: tableNamed(p.Table), RootOn: p.RootOn, On: p.On, Columns: p.Columns,
 			Nested: p.As == "object", List: p.As == "list", Required: p.Missing == "drop",
 		})
 	}
-	o.Operator = func(tx *pipe.Transaction) (pipe.Operator, error) { return join.New(d, tx, tableNamed(root), parts) }
-	return o
+	return join.New(d, tx, tableNamed(v.String(spec.JoinTable)), parts)
 }
 
 func tableNamed(name string) *regexp.Regexp {

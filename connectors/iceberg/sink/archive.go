@@ -80,19 +80,23 @@ func (t *task) SaveKeys(ctx context.Context, from string, keys follow.Keys, to f
 }
 
 // SaveAll implements follow.Archive.
-func (t *task) SaveAll(ctx context.Context, from string, shard follow.Shard, to follow.Destination) error {
+func (t *task) SaveAll(ctx context.Context, from string, rows follow.Stale, to follow.Destination) error {
 	exists, err := t.HasTable(ctx, to.Table)
 	if err != nil {
 		return err
 	}
-	if !exists {
-		return t.CopyRows(ctx, from, to.Table, shard)
+	if !exists && rows.Only == "" {
+		return t.CopyRows(ctx, from, to.Table, rows.Shard)
+	}
+	keys, err := t.readStaleKeys(ctx, rows)
+	if err != nil {
+		return err
 	}
 	return t.with(ctx, from, func(src *target) error {
-		inShard := src.selector(follow.Stale{Shard: shard})
+		selects := src.keySelector(rows, keys)
 		return t.addMissing(ctx, src, to, func(add lake.RowFunc) error {
 			return src.Scan(ctx, func(row []record.Datum) error {
-				if !inShard(row) {
+				if !selects(row) {
 					return nil
 				}
 				return add(row)
@@ -118,17 +122,26 @@ func (t *task) addMissing(
 				return fmt.Errorf("table %s lacks column %s", dst.name, name)
 			}
 		}
-		present, err := dst.digestsOf(ctx, src.identityNames())
+		identity, missing := src.digester(src.identityNames()), map[digest]bool{}
+		err := rows(func(row []record.Datum) error {
+			missing[identity(row)] = true
+			return nil
+		})
+		if stored := dst.digester(src.identityNames()); err == nil {
+			err = dst.Scan(ctx, func(row []record.Datum) error {
+				delete(missing, stored(row))
+				return nil
+			})
+		}
 		if err == nil {
-			err = failure(dst.SetKey(ctx, nil))
+			err = dst.SetKey(ctx, nil)
 		}
-		if err != nil {
-			return err
+		if len(missing) == 0 || err != nil {
+			return failure(err)
 		}
-		identity := src.digester(src.identityNames())
 		insert := dst.taking(src, func(row []record.Datum) error { return dst.Insert(ctx, row) })
 		err = rows(func(row []record.Datum) error {
-			if present[identity(row)] {
+			if !missing[identity(row)] {
 				return nil
 			}
 			return insert(row)
@@ -141,12 +154,15 @@ func (t *task) addMissing(
 }
 
 // DropEqual implements follow.Archive.
-func (t *task) DropEqual(ctx context.Context, saved, copyName string) error {
-	return t.with(ctx, saved, func(old *target) error {
+func (t *task) DropEqual(ctx context.Context, saved follow.Destination, copyName string) error {
+	return t.with(ctx, saved.Table, func(old *target) error {
 		return t.with(ctx, copyName, func(present *target) error {
 			names := slices.DeleteFunc(old.valueNames(), func(name string) bool {
 				return !slices.Contains(present.columnNames(), name)
 			})
+			if saved.KeysOnly {
+				names = old.identityNames()
+			}
 			lacking, err := findLacking(ctx, old, present, names)
 			if err != nil {
 				return failure(err)

@@ -216,9 +216,9 @@ func (t *task) CopyColumn(ctx context.Context, name, from, to string, shard foll
 
 // Sweep implements follow.Target. It writes the table again if it finds a stale row.
 func (t *task) Sweep(ctx context.Context, name string, rows follow.Stale) error {
-	kept, err := t.identitiesIn(ctx, rows.Except)
+	keys, err := t.readStaleKeys(ctx, rows)
 	if err == nil {
-		err = t.with(ctx, name, func(tgt *target) error { return tgt.sweep(ctx, rows, kept) })
+		err = t.with(ctx, name, func(tgt *target) error { return tgt.sweep(ctx, rows, keys) })
 	}
 	if err != nil {
 		return err

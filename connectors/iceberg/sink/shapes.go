@@ -112,11 +112,11 @@ func (tgt *target) checkShape() error {
 }
 
 // sweep removes or retires the stale rows.
-func (tgt *target) sweep(ctx context.Context, rows follow.Stale, kept map[digest]bool) error {
+func (tgt *target) sweep(ctx context.Context, rows follow.Stale, keys staleKeys) error {
 	if err := tgt.checkShape(); err != nil {
 		return err
 	}
-	stale, names := tgt.currentSelector(rows, kept), tgt.columnNames()
+	stale, names := tgt.currentSelector(rows, keys), tgt.columnNames()
 	begin, end := -1, slices.Index(names, tables.DeletedAt)
 	switch tgt.queue.shape {
 	case tables.Mirror:

@@ -9,10 +9,32 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// currentSelector is selector for the rows that the shape has not retired yet, and that are not kept.
-func (tgt *target) currentSelector(rows follow.Stale, kept map[digest]bool) func([]record.Datum) bool {
+// staleKeys has the keys in the tables Except and Only of a follow.Stale.
+type staleKeys struct{ except, only map[digest]bool }
+
+func (t *task) readStaleKeys(ctx context.Context, rows follow.Stale) (keys staleKeys, err error) {
+	keys.except, err = t.identitiesIn(ctx, rows.Except)
+	if err == nil {
+		keys.only, err = t.identitiesIn(ctx, rows.Only)
+	}
+	return keys, err
+}
+
+// keySelector is selector for the rows that Except and Only allow.
+func (tgt *target) keySelector(rows follow.Stale, keys staleKeys) func([]record.Datum) bool {
 	selects, identity := tgt.selector(rows), tgt.digester(tgt.identityNames())
-	stale := func(row []record.Datum) bool { return selects(row) && (len(kept) == 0 || !kept[identity(row)]) }
+	if len(keys.except) == 0 && rows.Only == "" {
+		return selects
+	}
+	return func(row []record.Datum) bool {
+		key := identity(row)
+		return selects(row) && !keys.except[key] && (rows.Only == "" || keys.only[key])
+	}
+}
+
+// currentSelector is keySelector for the rows that the shape has not retired yet.
+func (tgt *target) currentSelector(rows follow.Stale, keys staleKeys) func([]record.Datum) bool {
+	stale := tgt.keySelector(rows, keys)
 	column, open := tables.DeletedAt, record.Null()
 	switch tgt.queue.shape {
 	case tables.Mirror:
@@ -29,7 +51,7 @@ func (tgt *target) currentSelector(rows follow.Stale, kept map[digest]bool) func
 func (t *task) Count(
 	ctx context.Context, name string, rows follow.Stale, key []string,
 ) (found follow.Tally, err error) {
-	kept, err := t.identitiesIn(ctx, rows.Except)
+	keys, err := t.readStaleKeys(ctx, rows)
 	if err != nil {
 		return found, err
 	}
@@ -37,7 +59,7 @@ func (t *task) Count(
 		if err := tgt.checkShape(); err != nil {
 			return err
 		}
-		selects := tgt.currentSelector(rows, kept)
+		selects := tgt.currentSelector(rows, keys)
 		return failure(tgt.Scan(ctx, func(row []record.Datum) error {
 			if !selects(row) {
 				return nil

@@ -18,10 +18,11 @@ type Archive interface {
 	// SaveKeys copies the rows with some keys to another table, which it creates if necessary. A row
 	// that this table already has for a key stays.
 	SaveKeys(ctx context.Context, from string, keys Keys, to Destination) error
-	// SaveAll is SaveKeys for all rows of a shard.
-	SaveAll(ctx context.Context, from string, shard Shard, to Destination) error
-	// DropEqual removes those rows from a saved table that the copy has with the same values.
-	DropEqual(ctx context.Context, saved, copyName string) error
+	// SaveAll is SaveKeys for the rows that Shard and Only select. It may ignore Stamp.
+	SaveAll(ctx context.Context, from string, rows Stale, to Destination) error
+	// DropEqual removes those rows from a saved table that another table has with the same values.
+	// With KeysOnly, the same key is enough.
+	DropEqual(ctx context.Context, saved Destination, other string) error
 	// Restore writes all rows of a saved table to the copy, in place of the rows with their keys.
 	// Records from the offset of the present event on replace them.
 	Restore(ctx context.Context, saved, copyName string) error

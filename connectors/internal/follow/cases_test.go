@@ -269,10 +269,6 @@ func (k *sideSink) Put(ctx context.Context, records []record.Record) error {
 	}
 	states := k.StatesOf(c.Table.Name)
 	s := states[max(0, slices.IndexFunc(states, func(s *State) bool { return s.Origin == k.shardOf(c) }))]
-	if s.Skips(c) {
-		k.passed(r)
-		return nil
-	}
 	c, err = k.withShape(s, r, c)
 	if err != nil {
 		return err

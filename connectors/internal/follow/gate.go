@@ -30,6 +30,10 @@ type Continuity struct {
 	Covered string `json:"covered,omitempty"`
 	// Withholds means that the running reload cannot save rows, and so only adds rows.
 	Withholds bool `json:"withholds,omitempty"`
+	// Collects means that the deletes up to the table's next event are those of a delivery. Lists means
+	// that the copy may have a list of such deletes.
+	Collects bool `json:"collects,omitempty"`
+	Lists    bool `json:"lists,omitempty"`
 }
 
 // gate admits the rows for the copies of a pipeline, and saves those that they would replace (I10).
@@ -37,8 +41,9 @@ type gate struct {
 	f       *Follower
 	archive Archive
 	saved   *savedTables
-	// hasBreak caches whether any state has a break. It is nil after a change of the states.
-	hasBreak *bool
+	// hasBreak and hasList cache whether any state has a break or a list of deletes. They are nil after a
+	// change of the states.
+	hasBreak, hasList *bool
 	// hasKept caches whether a copy has a table of kept rows.
 	hasKept map[string]bool
 }
@@ -55,7 +60,7 @@ func newGate(f *Follower) *gate {
 // forget discards all that the gate has derived from the states. g may be nil.
 func (g *gate) forget() {
 	if g != nil {
-		g.hasBreak = nil
+		g.hasBreak, g.hasList = nil, nil
 		clear(g.hasKept)
 	}
 }
@@ -125,11 +130,15 @@ func (f *Follower) Admit(ctx context.Context, records []record.Record) ([]record
 	if err := f.Load(ctx); err != nil {
 		return nil, err
 	}
+	refused, err := deleteList{g}.collect(ctx, records)
+	if err != nil {
+		return nil, err
+	}
+	records, refused = without(records, refused), nil
 	all, err := g.sort(ctx, records)
 	if err != nil {
 		return nil, err
 	}
-	var refused []int
 	for _, a := range all {
 		some, err := g.admit(ctx, a)
 		if err != nil {
@@ -137,13 +146,18 @@ func (f *Follower) Admit(ctx context.Context, records []record.Record) ([]record
 		}
 		refused = append(refused, some...)
 	}
-	if len(refused) > 0 {
+	return without(records, refused), nil
+}
+
+// without returns the records, in which those with some indexes have only their places.
+func without(records []record.Record, indexes []int) []record.Record {
+	if len(indexes) > 0 {
 		records = slices.Clone(records)
 	}
-	for _, i := range refused {
+	for _, i := range indexes {
 		records[i].Key, records[i].Value, records[i].Headers = nil, nil, nil
 	}
-	return records, nil
+	return records
 }
 
 func blame(ctx context.Context, records []record.Record, index int, err error) error {
@@ -246,7 +260,7 @@ func incidentOf(mark guard.Mark, states []*State, now time.Time) string {
 	isCovered := func(s *State) bool {
 		return s.Loading() && s.Continuity.Covered != "" && cmp.Or(incident, s.Continuity.Covered) == s.Continuity.Covered
 	}
-	if mark.By != guard.ByKeep && slices.ContainsFunc(states, isCovered) {
+	if slices.ContainsFunc(states, isCovered) {
 		return ""
 	}
 	return cmp.Or(incident, now.UTC().Format("2006-01-02T15"))
@@ -299,29 +313,21 @@ func (g *gate) admit(ctx context.Context, a *admission) (refused []int, err erro
 	return refused, nil
 }
 
-// saveFormer saves or keeps the rows that an admission would replace, and reports whether it may
-// replace them.
+// saveFormer saves the rows that an admission would replace, and reports whether it may replace them.
 func (g *gate) saveFormer(ctx context.Context, a *admission, former Keys) (mayReplace bool, err error) {
 	states := g.f.StatesOf(a.table)
 	if slices.ContainsFunc(states, func(s *State) bool { return s.Loading() && s.Continuity.Withholds }) {
 		return false, nil // the end of the reload asks
 	}
-	if a.mark.By == guard.ByKeep {
-		delete(g.hasKept, a.table)
-		err = g.saved.attempt(ctx, a.table, func() error {
-			return g.archive.SaveKeys(ctx, a.table, former, g.f.keptKeys(a.table))
-		})
-	} else {
-		source := former.Table.Database + "." + former.Table.Name
-		err = g.saved.add(ctx, savedFor{a.table, source, a.incident}, func(to Destination) error {
-			return g.archive.SaveKeys(ctx, a.table, former, to)
-		})
-	}
+	source := former.Table.Database + "." + former.Table.Name
+	err = g.saved.add(ctx, savedFor{a.table, source, a.incident}, func(to Destination) error {
+		return g.archive.SaveKeys(ctx, a.table, former, to)
+	})
 	obstacle, isUnsaved := errors.AsType[unsavedError](err)
 	isDecided := a.mark.By == guard.ByLog && slices.ContainsFunc(states, func(s *State) bool { return s.Guard.Kept })
 	switch {
 	case !isUnsaved:
-		return a.mark.By != guard.ByKeep, err
+		return true, err
 	case a.mark.By == guard.ByUser || isDecided:
 		return true, nil
 	case len(states) == 0: // no state could hold a question, so the table waits

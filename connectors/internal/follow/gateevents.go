@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 // saver is the gate's part in a table event. A reload can change any row, so it saves the whole copy
@@ -39,9 +41,12 @@ func (e saver) saveAll(ctx context.Context, of *State) (mayReplace bool, err err
 	if !e.copy.HasRows || e.saved[of.Key] {
 		return true, nil
 	}
-	g := e.f.gate
+	g, rows := e.f.gate, Stale{Shard: e.shardOf(of)}
+	if e.hasStaleRows && e.f.sides == nil {
+		rows.Stamp = of.Ended.Stamp
+	}
 	err = g.saved.add(ctx, savedFor{of.Target, of.Name, e.incident()}, func(to Destination) error {
-		return g.archive.SaveAll(ctx, of.Target, e.shardOf(of), to)
+		return g.archive.SaveAll(ctx, of.Target, rows, to)
 	})
 	obstacle, isUnsaved := errors.AsType[unsavedError](err)
 	switch {
@@ -59,7 +64,8 @@ func (e saver) saveAll(ctx context.Context, of *State) (mayReplace bool, err err
 // step may run.
 func (e saver) beforeLoss(ctx context.Context, of *State) (bool, error) {
 	isCovered := of == e.s && e.Kind == connectors.TableReloadEnded && e.s.Continuity.Covered != ""
-	if !e.isAutomatic() || isCovered {
+	// Another writer may have added the stale rows since the reload's beginning.
+	if !e.isAutomatic() || isCovered && !e.hasStaleRows {
 		return true, nil
 	}
 	return e.saveAll(ctx, of)
@@ -113,6 +119,15 @@ func (e saver) end(context.Context) error {
 		c.Covered, c.Withholds = "", false
 	}
 	return nil
+}
+
+// noteUnswept tells the leader of a reload that has left stale rows. The note outlasts the task.
+func (e saver) noteUnswept(ctx context.Context) error {
+	if !e.Unswept || !e.Stream || !e.copy.HasRows || e.f.tc.Notes == nil {
+		return nil
+	}
+	note := connectors.Note{Name: guard.UnsweptNotePrefix + e.Name, Value: strconv.AppendInt(nil, e.timeMS(), 10)}
+	return e.f.tc.Notes.Save(ctx, note)
 }
 
 // keptTable returns the table with the kept rows of the event's copy, or "" if there is none.
@@ -172,4 +187,18 @@ func (g *gate) release(ctx context.Context, table string) error {
 	}
 	delete(g.hasKept, table)
 	return g.f.target.DropTable(ctx, g.f.keptName(table))
+}
+
+// dropIfExists drops tables of the gate.
+func (g *gate) dropIfExists(ctx context.Context, names ...string) error {
+	for _, name := range names {
+		exists, err := g.archive.HasTable(ctx, name)
+		if err == nil && exists {
+			err = g.f.target.DropTable(ctx, name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // Guard protects the rows of a copy from reloads that no user has confirmed (I10). The zero value
@@ -18,25 +19,20 @@ type Guard struct {
 	Had int64 `json:"had,omitempty"`
 	// Spared is the number of rows that the last reload has not found, and has not removed.
 	Spared int64 `json:"spared,omitempty"`
-	// Estimated means that Spared is an upper bound from a connectors.Shortfall. SkipsDeletes is true
-	// while the deletes of these rows arrive.
-	Estimated    bool `json:"estimated,omitempty"`
-	SkipsDeletes bool `json:"skips_deletes,omitempty"`
+	// Listed is the number of rows that deliveries lack, and whose deletes wait in the copy's list.
+	Listed int64 `json:"listed,omitempty"`
 	// Examples lists some of their keys.
 	Examples string `json:"examples,omitempty"`
 	// Kept means that a user has chosen to keep these rows.
 	Kept bool `json:"kept,omitempty"`
-	// Backup is the table with the rows that a numbered table had before its latest loss.
+	// Backup is the saved table with the rows that a numbered table had before its latest loss.
 	Backup string `json:"backup,omitempty"`
-	// Pending is the backup for the running reload of such a table, and has PendingRows.
-	Pending     string `json:"pending,omitempty"`
-	PendingRows int64  `json:"pending_rows,omitempty"`
 	// Unsaved says why the gate could not save rows, and so has refused automatic changes.
 	Unsaved string `json:"unsaved,omitempty"`
 }
 
 // asks reports whether the copy waits for a user's decision.
-func (g Guard) asks() bool { return (g.Spared > 0 || g.Unsaved != "") && !g.Kept }
+func (g Guard) asks() bool { return g.Listed > 0 || (g.Spared > 0 || g.Unsaved != "") && !g.Kept }
 
 // spares reports whether the stale rows of a reload must stay. Once rows are spared, only a limited
 // reload that finds most of them again may remove the rest.
@@ -72,7 +68,10 @@ func (e *event) isGuarded(s *State) bool {
 // update begins or ends the protection of the state's rows.
 func (e guardian) update(ctx context.Context) error {
 	s := e.s
-	if !e.isGuarded(s) || !e.copy.HasRows {
+	if e.takesAnswerWithoutReload() {
+		return nil
+	}
+	if !e.isGuarded(s) && !s.Continuity.Lists || !e.copy.HasRows {
 		s.Guard = Guard{}
 		return nil
 	}
@@ -86,13 +85,27 @@ func (e guardian) update(ctx context.Context) error {
 	case rows == 0:
 		s.Guard = Guard{}
 		return nil
-	case s.Guard.Backup == "" && s.Guard.Pending == "":
+	case !e.isNumbered():
 		s.Guard.Had = min(cmp.Or(s.Guard.Had, rows), rows)
+	case s.Guard.asks(): // the rows in question are no longer in the copy
+		s.Guard.Had = max(s.Guard.Had, rows)
+	default:
+		s.Guard.Had = rows
 	}
-	if e.Kind != connectors.TableReloadBegun {
-		return nil
+	return nil
+}
+
+// takesAnswerWithoutReload reports whether the event is part of a user's reload that a function with
+// state has turned into descriptions. At its end, the spared rows count as kept.
+func (e guardian) takesAnswerWithoutReload() bool {
+	removal, byUser := e.removal()
+	if !byUser || e.Kind != connectors.TableDescribed || e.Reload != "" {
+		return false
 	}
-	return e.backUpNumbered(ctx, rows)
+	if g := &e.s.Guard; e.EndsHiddenReload && g.asks() {
+		g.Kept, e.Unswept = true, removal == connectors.RemoveAll
+	}
+	return true
 }
 
 // needsCount reports whether the event, or the reload that it begins, can remove uncounted rows.
@@ -133,18 +146,49 @@ func (e guardian) spareStale(ctx context.Context, stamp int64) (spared bool, err
 		return false, nil
 	}
 	removal, _ := e.removal()
-	s.Guard.Estimated = false
 	s.Guard.Kept = s.Guard.Kept || removal == connectors.RemoveNone
 	if e.isNumbered() && e.Kind == connectors.TableReloadEnded {
 		return e.spareNumbered(ctx, stale.Rows)
 	}
 	if !s.Guard.spares(stale.Rows, removal) {
-		s.Guard = Guard{}
+		s.Guard, e.hasStaleRows = Guard{}, stale.Rows > 0
 		return false, nil
 	}
 	s.Guard.Spared, s.Guard.Examples = stale.Rows, printKeys(stale.Keys)
 	e.f.tc.Logger.Warn("the copy keeps rows that its source lacks", "table", e.Name, "rows", stale.Rows)
 	return true, nil
+}
+
+// isNumbered reports whether the source numbers the rows, because the table has no key.
+func (e guardian) isNumbered() bool {
+	return slices.Contains(e.s.Layout.Key, contract.RowColumn) && !e.isIrreplaceable()
+}
+
+// spareNumbered is spareStale for a numbered table. Each reload numbers its rows from 1, so it has
+// overwritten unrelated rows, and stale rows may repeat reloaded ones. The former rows therefore stay
+// only in their saved table, unless the reload has found none or could not save them.
+func (e guardian) spareNumbered(ctx context.Context, stale int64) (spared bool, _ error) {
+	all, err := e.countRows(ctx)
+	if err != nil {
+		return false, err
+	}
+	g, found := &e.s.Guard, all-stale
+	removal, _ := e.removal()
+	lost, keeps := max(0, g.Had-found), removal == connectors.RemoveNone
+	switch {
+	case !keeps && g.Unsaved == "" && !guard.DeletesMuch(lost, g.Had):
+		*g = Guard{}
+		return false, nil
+	case found == 0 || e.s.Continuity.Covered == "":
+		g.Spared = lost
+		return true, nil
+	}
+	backup, err := e.f.gate.saved.pin(ctx, e.s.Target, e.s.Continuity.Covered)
+	if !g.asks() || g.Backup == "" { // an open question is about the rows before the first loss
+		g.Backup = backup
+	}
+	g.Spared, g.Kept = lost, keeps
+	return false, err
 }
 
 // spareReloaded ends a reload whose stale rows must stay, and reports whether it has done so.
@@ -231,9 +275,9 @@ func (s *State) Question() []connectors.Finding {
 	}
 	message := fmt.Sprintf("A reload of table %s lacks %d of the %d rows of its copy %s",
 		s.Name, g.Spared, max(g.Had, g.Spared), s.Target)
-	if g.Estimated {
-		message = fmt.Sprintf("A delivery of table %s lacks up to %d of the %d rows of its copy %s",
-			s.Name, g.Spared, max(g.Had, g.Spared), s.Target)
+	if g.Listed > 0 {
+		message = fmt.Sprintf("A delivery of table %s lacks %d of the %d rows of its copy %s",
+			s.Name, g.Listed, g.Had, s.Target)
 	}
 	if g.Unsaved != "" {
 		message = fmt.Sprintf("Millrace must replace rows or values of table %s in its copy %s, and cannot save them "+

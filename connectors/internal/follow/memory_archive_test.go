@@ -48,8 +48,9 @@ func (m *memoryTarget) SaveKeys(_ context.Context, from string, keys Keys, to De
 	return nil
 }
 
-func (m *memoryTarget) SaveAll(_ context.Context, from string, shard Shard, to Destination) error {
-	m.save(from, m.Tables[from].clone(shard).Rows, to)
+func (m *memoryTarget) SaveAll(_ context.Context, from string, rows Stale, to Destination) error {
+	isUnlisted := func(r memoryRow) bool { return rows.Only != "" && m.Tables[rows.Only].find(r) < 0 }
+	m.save(from, slices.DeleteFunc(m.Tables[from].clone(rows.Shard).Rows, isUnlisted), to)
 	return nil
 }
 
@@ -64,9 +65,13 @@ func (t *memoryTable) instancesOf(row memoryRow) (n int) {
 	return n
 }
 
-func (m *memoryTarget) DropEqual(_ context.Context, saved, copyName string) error {
+func (m *memoryTarget) DropEqual(_ context.Context, from Destination, copyName string) error {
+	saved := from.Table
 	before := m.Tables[saved].clone(Shard{})
 	m.Tables[saved].Rows = slices.DeleteFunc(m.Tables[saved].Rows, func(r memoryRow) bool {
+		if from.KeysOnly {
+			return m.Tables[copyName].find(r) >= 0
+		}
 		return before.instancesOf(r) <= m.Tables[copyName].instancesOf(r)
 	})
 	return nil

@@ -217,7 +217,8 @@ func (m *memoryTarget) stale(table string, rows Stale) []memoryRow {
 		past := r[tables.DeletedAt] != "" || m.shape == tables.History && r.number(tables.ValidTo) != tables.EndOfTime
 		stamped := rows.Stamp > 0 && r.number(StampColumn) >= rows.Stamp
 		isKept := rows.Except != "" && m.Tables[rows.Except].find(r) >= 0
-		return past || stamped || isKept || !r.in(rows.Shard)
+		isUnlisted := rows.Only != "" && m.Tables[rows.Only].find(r) < 0
+		return past || stamped || isKept || isUnlisted || !r.in(rows.Shard)
 	})
 }
 

@@ -64,6 +64,12 @@ func (g *gate) serve(ctx context.Context, r guard.Request) error {
 			}
 		}
 	}
+	if err := g.keepRows(ctx, r.Keep); err != nil {
+		return fmt.Errorf("cannot keep the rows: %w", err)
+	}
+	if err := g.removeRows(ctx, r.Remove, guard.ParseMark(r.Mark)); err != nil {
+		return fmt.Errorf("cannot delete the rows: %w", err)
+	}
 	if r.Count {
 		return g.saved.countAll(ctx)
 	}
@@ -78,23 +84,21 @@ func (g *gate) undo(ctx context.Context, saved guard.SavedTable) error {
 	if err != nil {
 		return err
 	}
-	scratch := f.savedName(saved.Copy, "undo")
-	dropScratch := func(ctx context.Context) error { return g.saved.discard(ctx, scratch) }
+	scratch := Destination{Table: f.workKeys(saved.Copy, "undo").Table}
+	dropScratch := func(ctx context.Context) error { return g.dropIfExists(ctx, scratch.Table) }
 	keep := func(ctx context.Context) error {
 		if present.Keyless {
 			return nil
 		}
 		delete(g.hasKept, saved.Copy)
-		return g.archive.SaveAll(ctx, scratch, Shard{}, f.keptKeys(saved.Copy))
+		return g.archive.SaveAll(ctx, scratch.Table, Stale{}, f.keptKeys(saved.Copy))
 	}
 	return runSteps(ctx,
 		dropScratch,
-		func(ctx context.Context) error {
-			return g.archive.SaveAll(ctx, saved.Name, Shard{}, Destination{Table: scratch})
-		},
+		func(ctx context.Context) error { return g.archive.SaveAll(ctx, saved.Name, Stale{}, scratch) },
 		func(ctx context.Context) error { return g.archive.DropEqual(ctx, scratch, saved.Copy) },
 		keep,
-		func(ctx context.Context) error { return g.archive.Restore(ctx, scratch, saved.Copy) },
+		func(ctx context.Context) error { return g.archive.Restore(ctx, scratch.Table, saved.Copy) },
 		dropScratch)
 }
 

@@ -52,9 +52,6 @@ func (f *Follower) Row(
 	if f.precedesEvent(s, r) && (!renamed || f.shardOf(c) == s.Origin || f.ownsTopic(s, r.Topic)) {
 		return nil, nil // the row was written before the table's last event
 	}
-	if s != nil && s.Skips(c) {
-		return nil, nil
-	}
 	c, err := f.withShape(s, r, c)
 	if s == nil || err != nil {
 		return c, tables.OfTable(table, err)

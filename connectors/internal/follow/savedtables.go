@@ -60,6 +60,12 @@ func (f *Follower) savedName(table, id string) string {
 	return f.rename(table, func(name string) string { return guard.SavedName(name, id) })
 }
 
+// workKeys returns a table of keys that the gate needs for a while.
+func (f *Follower) workKeys(table, purpose string) Destination {
+	name := f.rename(table, func(name string) string { return guard.WorkName(name, purpose) })
+	return Destination{Table: name, KeysOnly: true}
+}
+
 // rename changes the last part of a table's name.
 func (f *Follower) rename(table string, change func(name string) string) string {
 	if f.WithName != nil {
@@ -156,6 +162,22 @@ func (t *savedTables) addWhole(ctx context.Context, of savedFor, name string) er
 	return t.store(ctx, table, true)
 }
 
+// pin keeps the saved rows of an incident from expiring. It returns their table, or "" if there is none.
+func (t *savedTables) pin(ctx context.Context, copyName, incident string) (name string, _ error) {
+	if err := t.load(ctx); err != nil {
+		return "", err
+	}
+	for _, table := range t.known {
+		if table.Copy == copyName && table.Incident == guard.IncidentID(incident) {
+			table.Whole, name = true, table.Name
+			if err := t.store(ctx, table, true); err != nil {
+				return "", err
+			}
+		}
+	}
+	return name, nil
+}
+
 func (of savedFor) describe(name string) guard.SavedTable {
 	return guard.SavedTable{
 		Name: name, Copy: of.copyName, Table: of.source, Incident: guard.IncidentID(of.incident),
@@ -228,7 +250,9 @@ func (t *savedTables) dropEqual(ctx context.Context, table guard.SavedTable) (Co
 	if err != nil || !present.Exists || slices.ContainsFunc(saved.Columns, isLost) {
 		return saved, err
 	}
-	err = t.attempt(ctx, table.Name, func() error { return t.archive.DropEqual(ctx, table.Name, table.Copy) })
+	err = t.attempt(ctx, table.Name, func() error {
+		return t.archive.DropEqual(ctx, Destination{Table: table.Name}, table.Copy)
+	})
 	if err != nil && !isLasting(ctx, err) {
 		return saved, err
 	}
@@ -237,10 +261,7 @@ func (t *savedTables) dropEqual(ctx context.Context, table guard.SavedTable) (Co
 
 // discard drops a saved table, which may be that of an earlier connector.
 func (t *savedTables) discard(ctx context.Context, name string) error {
-	exists, err := t.archive.HasTable(ctx, name)
-	if err == nil && exists {
-		err = t.f.target.DropTable(ctx, name)
-	}
+	err := t.f.gate.dropIfExists(ctx, name)
 	if err == nil {
 		t.f.afterCommit(func(ctx context.Context) error { return t.store(ctx, guard.SavedTable{Name: name}, false) })
 	}

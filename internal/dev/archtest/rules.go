@@ -114,10 +114,15 @@ var rules = []rule{
 		from: []string{"internal/pipeline/control", "internal/pipeline/guard"},
 		allow: []string{
 			"std:bytes", "std:cmp", "std:crypto/sha256", "std:encoding/json", "std:fmt", "std:maps", "std:slices",
-			"std:strings", "std:time", "connectors",
+			"std:strings", "std:time", "connectors", "connectors/record",
 			"internal/pipeline/guard",
 		},
 		why: "I10: the decisions about copies are pure functions, which the simulation runs without servers",
+	},
+	{
+		from: []string{"..."}, except: []string{"internal/verify/connectorcheck"}, deny: []string{"internal/verify/erase"},
+		why: "I10: only the gate in connectors/internal/follow changes the rows of a pipeline's copy; " +
+			"erase serves the command with which a user repairs the table of a single connector",
 	},
 	{
 		from:  []string{"internal/pipeline/supervisor"},

@@ -292,7 +292,7 @@ func runShortDeliveries(t *testing.T, sharedSteps string) {
 	}
 	awaitQuestions := func(inWhole string) {
 		t.Helper()
-		n.awaitStatus("p", ".t --target part", ".totals --target part", "--target joined")
+		n.awaitStatus("p", ".t --target part", "--target joined")
 		testkit.Eventually(t, time.Minute, "the deletes reach the whole copy", func() error {
 			return whole.db.QueryRow("SELECT 1 FROM t HAVING count(*)=" + inWhole).Scan(new(int))
 		})
@@ -317,6 +317,7 @@ func runShortDeliveries(t *testing.T, sharedSteps string) {
 
 	deliver(170)
 	awaitQuestions("170")
+	n.awaitStatus("p", ".totals --target part")
 	expectRows("170", "27", "27")
 	n.Kill()
 	deliver(197)
@@ -326,7 +327,8 @@ func runShortDeliveries(t *testing.T, sharedSteps string) {
 
 	deliver(175)
 	awaitQuestions("175")
-	expectRows("175", "27", "27")
+	part.expect(t, "SELECT count(*) FROM t", "27") // the one sum is overwritten, and saved
+	joined.expect(t, "SELECT count(*) FROM t", "27")
 	output(t, n.pipeline("confirm", "p", "--target", "part"))
 	output(t, n.pipeline("keep", "p", "--target", "joined"))
 	n.wait("p")

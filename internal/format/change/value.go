@@ -157,6 +157,15 @@ func restoreInstant(c *record.Column) {
 	}
 }
 
+// ParseDatum returns the value of a column from its text, as a database prints it in UTC.
+func ParseDatum(c *record.Column, text []byte) (_ record.Datum, ok bool) {
+	f := &Field{Type: TypeOf(c), Value: text}
+	if truth, err := strconv.ParseBool(string(text)); f.Type == Boolean && err == nil {
+		f.Value = strconv.AppendBool(nil, truth)
+	}
+	return datumOf(c, f)
+}
+
 // datumOf returns a field as a value of the column. It reports false if the column cannot hold it exactly.
 func datumOf(c *record.Column, f *Field) (record.Datum, bool) {
 	kind := TypeOf(c)

@@ -65,6 +65,12 @@ func MarkOf(headers []kafka.Header) guard.Mark {
 	return guard.Mark{}
 }
 
+// MarkEvent says who has ordered a source's event. gap is the ID of the gap that has broken the log, or "".
+func MarkEvent(e *connectors.TableEvent, gap string) {
+	e.Gap = gap
+	e.Ordered = !e.Automatic && !e.Doubted && e.Gap+e.Limited+e.Keeping == ""
+}
+
 // MarkOfReload returns the mark for the rows of an event's reload.
 func MarkOfReload(e *connectors.TableEvent) guard.Mark {
 	if e.Ordered {

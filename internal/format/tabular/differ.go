@@ -1,7 +1,6 @@
 package tabular
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/format/versioned"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline/guard"
@@ -30,10 +28,9 @@ type delivered struct {
 	Spared int64 `json:"spared,omitempty"`
 	// Withholding is true during such a sweep. After a crash, its remaining rows could seem few.
 	Withholding bool `json:"withholding,omitempty"`
-	// Excepted lists the sinks that skip the deletes of the running sweep. It must outlast a crash too.
-	Excepted string `json:"excepted,omitempty"`
-	// Subsets is the subsets.version of all entries, or 0 if their versions may differ.
-	Subsets uint32 `json:"subsets,omitempty"`
+	// Unjudged means that rows have come or gone since the last round's end. A description of the table
+	// must follow, at which the sinks count the deletes. It must outlast a crash too.
+	Unjudged bool `json:"unjudged,omitempty"`
 }
 
 type phase int
@@ -53,7 +50,6 @@ type differ struct {
 	t       *task
 	fetcher fetcher
 	ledger  ledger
-	subsets subsets
 	phase   phase
 	// due is the time of the next round, and earliest that of an urgent one.
 	due, earliest time.Time
@@ -77,8 +73,6 @@ type round struct {
 	// continues is true if the round only adds parts, and repeated during its second pass.
 	continues, repeated bool
 	sweep               sweep
-	// announced is true if a connectors.Shortfall has preceded the sweep's deletes.
-	announced bool
 }
 
 func openDiffer(ctx context.Context, t *task, source versioned.Source) (*differ, error) {
@@ -93,10 +87,7 @@ func openDiffer(ctx context.Context, t *task, source versioned.Source) (*differ,
 	if err != nil {
 		return nil, err
 	}
-	return &differ{
-		t: t, ledger: ledger{store: store}, fetcher: fetcher{reader: reader, results: make(chan fetched)},
-		subsets: newSubsets(t.uses, t.onlyTable(), t.newRowTest),
-	}, nil
+	return &differ{t: t, ledger: ledger{store: store}, fetcher: fetcher{reader: reader, results: make(chan fetched)}}, nil
 }
 
 // step returns the next batch, or nil after a short wait. token is the highest sync token.
@@ -185,9 +176,6 @@ func (d *differ) begin(ctx context.Context, b *connectors.Batch, listed []versio
 	if last.Version != "" {
 		last.Version, t.unsaved = "", true
 	}
-	if last.Subsets != d.subsets.version {
-		last.Subsets, t.unsaved = 0, true
-	}
 	n := len(d.applied)
 	hasMore := n > 0 && n < len(parts) && slices.Equal(parts[:n], d.applied)
 	d.continues, d.applied = hasMore && d.load == nil && !d.flawed, nil
@@ -241,7 +229,7 @@ func (d *differ) wasRefused(r record.Record) bool {
 	}
 	d.flawed = true
 	sum := xxh3.Hash128(bad.Text)
-	return !d.ledger.observe(fmt.Sprint(refusedPrefix, sum), sum, "", 0).changed
+	return !d.ledger.observe(fmt.Sprint(refusedPrefix, sum), sum, "").changed
 }
 
 // addRow writes a changed row. A reload also gets all rows, which the other sinks skip.
@@ -260,15 +248,15 @@ func (d *differ) addRow(b *connectors.Batch, table *table, e *record.ChangeEvent
 	if t.complete != "" {
 		key = encodeKey(table.shape, e.After)
 	}
-	v := d.ledger.observe(id, sum, key, d.subsets.membershipsOf(table.shape, e.After))
+	v := d.ledger.observe(id, sum, key)
 	if v.first {
 		d.found++
 	}
-	switch { // only a reload ends a sink's question
-	case v.wasDeleted:
-		d.askLimitedReload(d.subsets.sinks(func(int) bool { return true }))
-	case v.returned:
-		d.askLimitedReload("")
+	if v.returned { // only a reload ends the sinks' questions about withheld rows
+		d.askLimitedReload()
+	}
+	if v.isNew && t.complete != "" && d.load == nil { // it may be a row whose delete waits in a sink
+		d.noteUnjudged()
 	}
 	reloaded := *e
 	if v.changed {
@@ -283,9 +271,14 @@ func (d *differ) addRow(b *connectors.Batch, table *table, e *record.ChangeEvent
 	}
 }
 
-// askLimitedReload takes a list as in connectors.TableEvent.For.
-func (d *differ) askLimitedReload(sinks string) {
-	d.t.askReload(waitingReload{ReloadRequest: connectors.ReloadRequest{For: sinks, Removal: connectors.RemoveFew}})
+func (d *differ) askLimitedReload() {
+	d.t.askReload(waitingReload{ReloadRequest: connectors.ReloadRequest{Removal: connectors.RemoveFew}})
+}
+
+func (d *differ) noteUnjudged() {
+	if last := &d.t.state.Delivered; !last.Unjudged {
+		last.Unjudged, d.t.unsaved = true, true
+	}
 }
 
 func (d *differ) stepSweep(ctx context.Context, b *connectors.Batch) error {
@@ -307,9 +300,6 @@ func (d *differ) stepSweep(ctx context.Context, b *connectors.Batch) error {
 	case !done:
 		return nil
 	case s.removal != countRows:
-		if d.announced {
-			t.announce(b, table, d.load, false)
-		}
 		return d.finish(b)
 	case !d.repeated && (s.outdated || hasDoubts):
 		d.repeated = true
@@ -322,46 +312,24 @@ func (d *differ) stepSweep(ctx context.Context, b *connectors.Batch) error {
 	}
 	if s.removal == withholdRows {
 		t.state.Delivered.Withholding, t.unsaved = true, true
-		d.askLimitedReload("")
+		d.askLimitedReload()
 	}
-	if s.removal == deleteElsewhere {
-		t.state.Delivered.Excepted, t.unsaved = d.exceptedSinks(), true
-		d.askLimitedReload(t.state.Delivered.Excepted)
-	}
-	if s.removal == deleteRows || s.removal == deleteElsewhere {
-		d.announceShortfall(b, table)
+	if s.removal == deleteRows {
+		e := descriptionOf(table, d.load)
+		e.Shortfall = &connectors.Shortfall{}
+		b.Records = append(b.Records, table.event(e))
+		d.noteUnjudged()
 	}
 	return nil
 }
 
-// headersOfDelete marks a delete as automatic, because no log has it. The deletes of one day share
-// their table of saved rows.
-func (d *differ) headersOfDelete() (headers []record.Header) {
-	if d.t.tc.Gaps != nil { // only in a pipeline
-		mark := guard.Mark{Incident: "deliveries-" + d.began.UTC().Format(time.DateOnly)}
-		headers = append(headers, record.TextHeader(guard.MarkHeader, mark.String()))
+// headersOfDelete marks a delete as automatic, because no log has it.
+func (d *differ) headersOfDelete() []record.Header {
+	if d.t.tc.Gaps == nil { // outside a pipeline
+		return nil
 	}
-	if d.sweep.removal == deleteElsewhere {
-		except := tableevent.ExceptPrefix + d.t.state.Delivered.Excepted
-		headers = append(headers, record.TextHeader(connectors.ForHeader, except))
-	}
-	return headers
-}
-
-// announceShortfall tells the sinks behind functions how many deletes follow.
-func (d *differ) announceShortfall(b *connectors.Batch, table *table) {
-	last := d.t.state.Delivered
-	if shortfall := d.subsets.shortfall(d.sweep.census, last.Subsets, last.Excepted); shortfall != nil {
-		e := descriptionOf(table, d.load)
-		e.Shortfall, d.announced = shortfall, true
-		b.Records = append(b.Records, table.event(e))
-	}
-}
-
-// exceptedSinks returns the sinks that must count the missing rows themselves.
-func (d *differ) exceptedSinks() string {
-	last := d.t.state.Delivered
-	return cmp.Or(last.Excepted, d.subsets.endangered(d.sweep.census, last.Subsets))
+	mark := guard.Mark{Incident: guard.DeliveryIncident(d.began)}
+	return []record.Header{record.TextHeader(guard.MarkHeader, mark.String())}
 }
 
 // chooseRemoval returns countRows if all entries stay.
@@ -381,8 +349,6 @@ func (d *differ) chooseRemoval(keyed bool) removal {
 		return forgetRows
 	case last.Withholding || d.sweep.needsReload(last.Rows, d.found, keyed):
 		return withholdRows
-	case d.exceptedSinks() != "":
-		return deleteElsewhere
 	}
 	return deleteRows
 }
@@ -391,10 +357,11 @@ func (d *differ) chooseRemoval(keyed bool) removal {
 func (d *differ) finish(b *connectors.Batch) error {
 	t, old := d.t, d.t.state.Delivered
 	next := delivered{Version: versioned.Version(d.parts), Last: d.parts[len(d.parts)-1].Name, Rows: d.found}
-	next.Subsets = d.subsets.version
+	if table := t.table(t.onlyTable()); old.Unjudged && table != nil {
+		t.announce(b, table, d.load, false)
+	}
 	if d.sweep.removal == countRows && d.sweep.missing+d.sweep.doubtful > 0 {
 		next.Rows, next.Withholding = max(old.Rows, d.found), old.Withholding
-		next.Excepted, next.Subsets = old.Excepted, old.Subsets
 	}
 	if d.flawed && t.complete != "" {
 		next.Spared = d.sweep.missing

@@ -36,9 +36,8 @@ type entry struct {
 	versions uint64
 	// withheld means that a delivery has lacked the row, and that each sink decides about its removal.
 	withheld bool
-	// deleted means that only filtered copies can still have the withheld row.
+	// deleted means that the withheld row has had its delete. Only format version 5 sets it.
 	deleted bool
-	in      memberships
 	// key is from encodeKey. It is empty if the row is never deleted.
 	key string
 	sighting
@@ -52,11 +51,8 @@ type sighting struct {
 	skipped bool
 }
 
-// flagBits is the number of an entry's flags before its memberships.
-const flagBits = 4
-
 func (e entry) encode() []byte {
-	flags := uint64(e.in) << flagBits
+	var flags uint64
 	for i, flag := range []bool{e.withheld, e.skipped, e.deleted} {
 		if flag {
 			flags |= 1 << i
@@ -74,7 +70,7 @@ func decodeEntry(b []byte) (e entry) {
 	var flags uint64
 	b = readNumbers(b, &flags, &e.sum.Hi, &e.sum.Lo, &e.versions, &e.pass, &e.seen)
 	e.withheld, e.skipped, e.key = flags&1 != 0, flags&2 != 0, string(b)
-	e.deleted, e.in = flags&4 != 0, memberships(flags>>flagBits)
+	e.deleted = flags&4 != 0
 	return e
 }
 
@@ -112,25 +108,23 @@ func (l *ledger) forget(id string) {
 // verdict describes a record of a pass.
 type verdict struct {
 	// changed means that the copies need the record, first that no earlier record of the pass had its
-	// key, and returned that its row was withheld.
-	changed, first, returned bool
-	// wasDeleted is the former value of entry.deleted.
-	wasDeleted bool
+	// key, returned that its row was withheld, and isNew that the ledger has lacked it.
+	changed, first, returned, isNew bool
 }
 
 // observe notes a record of the row with an ID.
-func (l *ledger) observe(id string, sum xxh3.Uint128, key string, in memberships) verdict {
+func (l *ledger) observe(id string, sum xxh3.Uint128, key string) verdict {
 	old := l.get(id)
 	e := old
 	e.seen++
 	isLast := e.seen >= e.versions || e.withheld
 	if isLast {
-		e.sum, e.versions, e.in = sum, e.seen, in
+		e.sum, e.versions = sum, e.seen
 	}
 	e.key, e.withheld, e.deleted, e.skipped = key, false, false, e.sum != sum
 	l.put(id, old, e)
 	return verdict{
-		changed: e.sum != old.sum || old.withheld, first: e.seen == 1, returned: old.withheld, wasDeleted: old.deleted,
+		changed: e.sum != old.sum || old.withheld, first: e.seen == 1, returned: old.withheld, isNew: old.versions == 0,
 	}
 }
 

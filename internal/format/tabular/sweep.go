@@ -20,8 +20,6 @@ const (
 	forgetRows
 	// deleteRows writes a delete for each row.
 	deleteRows
-	// deleteElsewhere writes deletes that some filtered copies skip, because they would lose too much.
-	deleteElsewhere
 	// withholdRows leaves the rows to a limited reload, at whose end each sink asks the user (I10).
 	withholdRows
 	// deleteWithheld also deletes the rows that were withheld before.
@@ -32,12 +30,8 @@ const (
 type census struct {
 	// missing rows have left the source. doubtful rows may only have been skipped.
 	missing, doubtful int64
-	// missingIn and presentIn count the missing and the delivered rows of each subset.
-	missingIn, presentIn subsetCounts
 	// withheld rows were missing before.
 	withheld int64
-	// present rows are in the delivery. deleted rows remain only in filtered copies.
-	present, deleted int64
 	// rekeyed means that no delete can name some missing rows, because the key has changed.
 	rekeyed bool
 	// outdated means that the last record of a key has vanished, so the row needs an earlier one.
@@ -78,39 +72,24 @@ func (s *sweep) step() (deletes []record.Row, done bool) {
 func (s *sweep) visit(id string, old entry) (deleted record.Row) {
 	switch e := old; {
 	case e.pass == s.pass:
-		if s.removal == countRows {
-			s.present++
-		}
-		s.presentIn.add(e.in)
 		if e.seen < e.versions {
 			e.versions, s.outdated = e.seen, s.outdated || e.skipped
 			s.put(id, old, e)
 		}
 	case strings.HasPrefix(id, refusedPrefix):
 		s.forget(id)
-	case e.deleted && s.removal == countRows:
-		s.deleted++
-	case e.deleted:
-		// A deleted key is kept only to detect the row's return. Forget these keys when they outnumber
-		// the present rows (I8).
-		if s.removal == deleteWithheld || s.deleted > s.present {
-			s.forget(id)
-		}
+	case e.deleted && s.removal == deleteWithheld:
+		s.forget(id)
 	case e.withheld && s.removal != deleteWithheld:
 		s.withheld++
 	case e.pass >= s.since && !e.withheld:
 		s.doubtful++
 	case s.removal == countRows:
 		s.missing++
-		s.missingIn.add(e.in)
 		s.rekeyed = s.rekeyed || decodeKey(s.shape, e.key) == nil
 	case s.removal == withholdRows:
 		e.withheld = true
 		s.put(id, old, e)
-	case s.removal == deleteElsewhere:
-		e.withheld, e.deleted = true, true
-		s.put(id, old, e)
-		return decodeKey(s.shape, e.key)
 	case s.removal == forgetRows:
 		s.forget(id)
 	default:

@@ -37,18 +37,12 @@ const (
 // Adapt returns the plugin with which a config runs. That is p itself, unless the config asks for
 // tables of plain records. Then the tasks write tables, survey them, and take signals.
 func Adapt(p *connectors.Plugin, given map[string]string) *connectors.Plugin {
-	return AdaptWithFilters(p, given, nil)
-}
-
-// AdaptWithFilters is Adapt for tasks that must evaluate the mappings of a Subset.
-func AdaptWithFilters(p *connectors.Plugin, given map[string]string, newTest func([]string) RowTest,
-) *connectors.Plugin {
 	if !config.HasRecords(p) || !strings.EqualFold(strings.TrimSpace(given[connectors.TableEventsKey]), "true") {
 		return p
 	}
 	own := *p
 	own.KeyConverter, own.ValueConverter, own.Preview = "json", "canal-json", nil
-	own.NewSource = func() connectors.SourceTask { return &task{plugin: p, newRowTest: newTest} }
+	own.NewSource = func() connectors.SourceTask { return &task{plugin: p} }
 	return &own
 }
 
@@ -63,8 +57,6 @@ type task struct {
 	idle  bool
 	// differ replaces input if the task reads whole deliveries.
 	differ *differ
-	// newRowTest compiles mappings. It may be nil.
-	newRowTest func([]string) RowTest
 	// reload is the running reload, or nil.
 	reload *reload
 	board  *noteBoard

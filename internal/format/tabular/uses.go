@@ -29,8 +29,6 @@ type Use struct {
 	// Compared has the ConstantType of the constants with which the step compares a column. A new column
 	// starts with that type.
 	Compared map[string]string `json:"compared,omitempty"`
-	// Subset is set if the step filters the rows of a copy.
-	Subset *Subset `json:"subset,omitempty"`
 
 	tables *regexp.Regexp
 }

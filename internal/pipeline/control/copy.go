@@ -87,6 +87,9 @@ const (
 	KeptBefore Question = "kept-before"
 	// Unproven means that no comparison can end the copy's Doubts.
 	Unproven Question = "unproven"
+	// Unreloadable is Unproven behind a function with state, where a reload does not help either.
+	// A Differing copy behind such a function has it too.
+	Unreloadable Question = "unreloadable"
 	// Unsaved means that a repair would delete rows without saving them.
 	Unsaved Question = "unsaved"
 	// Displaced means that much of the copy was replaced while a question was open. The rows are saved.
@@ -103,6 +106,8 @@ type Copy struct {
 	Kept  Kept  `json:"kept,omitzero"`
 	// Doubts outlast each Recovery that has proved nothing.
 	Doubts Doubts `json:"doubts,omitzero"`
+	// LacksChange means that a user has skipped a change since the copy was last loaded or completely equal.
+	LacksChange bool `json:"lacks_change,omitempty"`
 	// NewSource means that the copy has not been equal since it got another source connector.
 	NewSource bool `json:"new_source,omitempty"`
 	// SavedBefore is TableFacts.Saved from the time when the copy had no Cause.
@@ -146,6 +151,7 @@ type Copy struct {
 	Loads         Loads      `json:"loads,omitzero"`
 	Damage        Damage     `json:"damage,omitempty"`
 	MissedDeletes int64      `json:"missed_deletes,omitempty"`
+	Unswept       int64      `json:"unswept,omitempty"`
 }
 
 // Recovery is the progress of the work on a copy that may be wrong.
@@ -175,7 +181,7 @@ type Recovery struct {
 	Failures int `json:"failures,omitempty"`
 	// FailedRepairs counts the repairs that an error has ended.
 	FailedRepairs int `json:"failed_repairs,omitempty"`
-	// KeepsKeys means that the repairs carry out the answer Keep: they note the differing rows as kept.
+	// KeepsKeys means that the repairs carry out the answer Keep: they note extra and changed rows as kept.
 	KeepsKeys bool `json:"keeps_keys,omitempty"`
 	// FirstRepair is the ID of the first repair. It identifies the incident of all of them.
 	FirstRepair uint64 `json:"first_repair,omitempty"`
@@ -192,10 +198,7 @@ func (c Copy) RepairMark() guard.Mark {
 	if c.InGap() {
 		mark.Incident = c.Gap
 	}
-	switch {
-	case c.KeepsKeys:
-		mark.By = guard.ByKeep
-	case c.Answer == Confirm:
+	if c.Answer == Confirm {
 		mark.By = guard.ByUser
 	}
 	return mark
@@ -210,7 +213,7 @@ func (c Copy) AwaitsUser() bool { return c.Phase == NeedsConfirmation || c.Phase
 // Kept has the kinds of rows that a user has chosen to keep. They are no difference.
 type Kept struct {
 	// Keys means that the sink knows kept rows by their keys, and protects them itself. Extra and
-	// Changed cover all rows of their kind. They serve the copies whose rows no repair can name.
+	// Changed cover all rows of their kind. They serve the copies whose rows no comparison can name.
 	Keys    bool `json:"keys,omitempty"`
 	Extra   bool `json:"extra,omitempty"`
 	Changed bool `json:"changed,omitempty"`

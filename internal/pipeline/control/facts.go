@@ -33,11 +33,13 @@ type Policy struct {
 	Saves bool
 	// Stateful means that a step keeps state of the table, which only a reload renews.
 	Stateful bool
+	// HidesReloads means that this step is a function. It may drop reloaded rows, so reloads remove none.
+	HidesReloads bool
 	// Group is the same for the tables of a stream that joins or sums connect, and otherwise empty. The
 	// reload of one of them can rewrite the others.
 	Group string
-	// IsSum is true for the table that a sum makes.
-	IsSum bool
+	// IsSum is true for the table that a sum makes, and HasSum for all tables of its Group.
+	IsSum, HasSum bool
 	// Root is the source's table whose reload deletes rows of the copy. Only a sum has another than its own.
 	Root    string
 	CutOver bool
@@ -110,6 +112,8 @@ type TableFacts struct {
 	// Saved counts the saved rows of all incidents. Saving means that some have no count yet.
 	Saved  int64
 	Saving bool
+	// Unswept changes when a reload has left stale rows. It may return to 0.
+	Unswept int64
 	// Version identifies the functions on the table's way, or is empty if there are none.
 	Version string
 }
@@ -208,6 +212,10 @@ type Outcome struct {
 	Began   time.Time
 	Verdict Verdict
 	Found   Difference
+	// Excused has the rows of an Equal copy that differ where a function may have dropped changes.
+	Excused Difference
+	// Unkept means that the job has tried in vain to keep rows by their keys.
+	Unkept bool
 	// Check is nil unless the job has compared only changed keys.
 	Check *KeyCheck
 	// Complete means that the comparison has covered all rows, columns and steps. Narrowed means that a
@@ -251,8 +259,10 @@ type Difference struct {
 	Truncated bool `json:"truncated,omitempty"`
 	// ByKeys means that a Repair can move these rows.
 	ByKeys bool `json:"by_keys,omitempty"`
-	// Unsaved means that such a Repair deletes in the target itself, so that no sink saves the rows.
-	Unsaved bool `json:"unsaved,omitempty"`
+	// Direct means that such a Repair has the sink delete rows, without a record from the source.
+	Direct bool `json:"direct,omitempty"`
+	// Named means that the keys of the extra and changed rows in the copy are known.
+	Named bool `json:"named,omitempty"`
 	// Summary is a text for users. It is never empty, and has no keys.
 	Summary string `json:"summary"`
 }

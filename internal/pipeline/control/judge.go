@@ -85,7 +85,7 @@ func (j judge) takeJob() {
 	case o.Verdict == Unknown && c.Question == Uncounted && c.Answer == "": // no comparison will ever count
 		c.Question = ""
 		j.treatUncompared()
-	case o.Verdict == Unknown && c.Doubts.RowsGone && j.isEmpty() && !c.Reloaded && c.Question != NewFunction:
+	case c.Doubts.RowsGone && j.mayLackMost() && !c.Reloaded && !c.Doubts.Reloaded && c.Question != NewFunction:
 		j.reload()
 	case o.Verdict == Different:
 		j.treatDifference()
@@ -119,8 +119,14 @@ func (j judge) clearDoubts() {
 	}
 }
 
-// isEmpty reports whether a comparison has found rows at the source, and none in the copy.
-func (j judge) isEmpty() bool { return j.outcome.Found.Missing > 0 && j.outcome.Found.CopyRows == 0 }
+// mayLackMost reports whether the copy lacks most rows of its source, although a step may explain that.
+func (j judge) mayLackMost() bool {
+	rows := j.outcome.Excused
+	if j.outcome.Verdict == Unknown {
+		rows = j.outcome.Found
+	}
+	return rows.Missing > rows.CopyRows
+}
 
 // hasDisplaced reports whether an open question must stay, because its rows have been replaced
 // instead of coming back to the source. rest counts those that still differ.
@@ -135,7 +141,7 @@ func (j judge) treatEqual() {
 	c, o := &j.c, j.outcome
 	c.Kept.Keys = o.Kept.Keys
 	if o.Complete && !o.Narrowed {
-		c.Version, c.NewSource = j.facts.Version, false
+		c.Version, c.NewSource, c.LacksChange = j.facts.Version, false, false
 		hasKeptValues := o.Kept.Changed || c.Renumbers && o.Kept.Extra
 		if j.facts.Damage != Withheld { // otherwise the sink's question would return
 			c.Kept.Extra, c.Kept.Changed = c.Kept.Extra && o.Kept.Extra, c.Kept.Changed && hasKeptValues
@@ -189,6 +195,8 @@ func (j judge) treatUncompared() {
 	}
 	isWanted := c.NeedsReload || c.InGap() || c.Answer == Confirm
 	switch {
+	case c.Reloaded && j.policy.HidesReloads && c.Found.Exists():
+		j.giveUp()
 	case c.Reloaded:
 		j.settle()
 	case c.Question != "" && c.Answer == "" && !hasNothingToLose:
@@ -213,17 +221,18 @@ func (j judge) treatDifference() {
 	// Rows that survive their deletes may be meant to: a step can drop deletes.
 	isWorthReload := c.Answer == Confirm || c.InGap() || found.Extra == 0 && j.facts.Rows <= reloadRowsMax
 	isLong := found.Truncated && found.SourceRows < reloadShare*(c.Repaired.Total()+found.Total())
-	prefersReload := (isLong || c.NeedsReload) && !c.Kept.Union(j.facts.GroupKept).Changed
+	prefersReload := (isLong || c.NeedsReload) && !j.policy.HidesReloads && !c.Kept.Union(j.facts.GroupKept).Changed
+	mustKeep := c.KeepsKeys && found.Extra+found.Changed > 0
 	question := j.question(hadNoEffect)
 	asksAlready := c.Phase == NeedsConfirmation && question != ""
 	sumsKeptRows := j.policy.IsSum && j.facts.GroupKept.Extra && !c.Kept.Changed
 	switch {
 	case sumsKeptRows:
 		c.Phase, c.Kept = Suspect, Kept{Extra: true, Changed: true}
-	case c.KeepsKeys && (hadNoEffect || !found.ByKeys || c.Reloaded): // the sink cannot keep them
+	case mustKeep && (j.outcome.Unkept || !found.Named):
 		c.Phase, c.KeepsKeys, c.LastRepair = Suspect, false, 0
 		j.keepKinds()
-	case c.KeepsKeys && !j.outcome.Preliminary:
+	case mustKeep && !j.outcome.Preliminary:
 		c.Phase = Repairing
 		j.order(Repair)
 	case j.isRetryDue():
@@ -296,7 +305,7 @@ func (j judge) question(hadNoEffect bool) Question {
 		return NewFunction
 	case c.Found.Changed > 0 && !isOrdinary && guard.Exceeds(rows.Changed+rows.Extra, copyRows):
 		return OverwritesMuch
-	case c.Found.Unsaved:
+	case c.Found.Direct && !j.policy.Saves:
 		return Unsaved
 	case j.hasDisplaced(c.Found.Extra + c.Found.Changed):
 		return Displaced
@@ -330,6 +339,9 @@ func (j judge) reload() {
 func (j judge) giveUp() {
 	c := &j.c
 	c.Recovery = Recovery{Cause: Differs, Found: c.Found, LastRepair: c.Found.Total(), Unrepaired: true}
+	if j.policy.HidesReloads {
+		c.Question = Unreloadable
+	}
 	c.Retry = Backoff{Until: j.now.Add(recheckEvery), Pause: recheckEvery}
 	c.Hindered = c.Kept.Changed || j.facts.GroupKept.Extra || j.facts.GroupKept.Changed
 	c.Phase, c.Backoff = Differing, c.Backoff.next(j.now)

@@ -9,7 +9,7 @@ func (s *step) followSkip() {
 	c := &s.c
 	if c.SkipPending && c.Cause == "" {
 		c.Recovery, c.SkipPending = Recovery{Cause: UserSkip}, false
-		c.Doubts.Skipped, c.Doubts.Examined = true, false
+		c.Doubts.Skipped, c.Doubts.Examined, c.Doubts.Reloaded, c.LacksChange = true, false, false, true
 		s.restart()
 	}
 	if c.Cause == UserSkip && c.Phase == Suspect && !c.Reloaded { // its next comparison covers both skips

@@ -2,6 +2,7 @@ package control
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -197,14 +198,19 @@ func (s *step) finishOrder() {
 func (s *step) finishReload() {
 	c := &s.c
 	c.Version, c.Order = c.Order.Version, Order{}
-	c.NeedsReload, c.Reloaded, c.SkipsRest, c.Doubts = false, true, true, Doubts{}
+	c.NeedsReload, c.Reloaded, c.SkipsRest, c.LacksChange = false, !c.Doubts.DuringReload, true, false
+	c.Doubts = c.Doubts.afterReload(s.policy)
 	if c.Cause == TargetDamaged {
 		c.Backoff = c.Backoff.next(s.now)
 	}
 	switch {
+	case c.Damage == Withheld && c.KeepsKeys: // a join withholds all results until it knows the answer
+		c.KeepsKeys, c.Reloaded = false, false
+		s.keepKinds()
+		s.restart()
 	case c.Damage == Withheld:
 		s.askForWithheld()
-	case c.Found.Exists(): // only a comparison withdraws the result of an earlier one
+	case c.Found.Exists() || c.Doubts.Any(): // only a comparison withdraws the result of an earlier one
 		s.restart()
 	default:
 		s.settle()
@@ -236,7 +242,7 @@ func (s *step) followRequest() {
 	case request == Confirm && c.AwaitsUser():
 		c.NeedsReload = c.NeedsReload || c.Question == Unproven
 		s.answer(Confirm)
-	case request == Keep && c.Phase == NeedsConfirmation && c.Question == Unproven:
+	case request == Keep && c.Phase == NeedsConfirmation && (c.Question == Unproven || c.Question == Unreloadable):
 		c.Doubts = Doubts{}
 		s.settle()
 	case request == Keep && c.Phase == NeedsConfirmation && s.canKeepKeys():
@@ -250,14 +256,13 @@ func (s *step) followRequest() {
 	}
 }
 
-// canKeepKeys reports whether a repair can name all rows of the question. The results of joins, sums
-// and steps with state follow other rows than their own.
+// canKeepKeys reports whether a comparison can name all rows of the question. The sums of kept rows
+// must stay too, and nobody knows their keys.
 func (s *step) canKeepKeys() bool {
 	c, p := s.c, s.policy
-	isCounted := c.Question == DeletesMuch || c.Question == OverwritesMuch || c.Question == Displaced
+	isCounted := slices.Contains([]Question{DeletesMuch, OverwritesMuch, Displaced, Unsaved}, c.Question)
 	hasNoRows := c.Question == Displaced && !c.Found.Exists() && c.Damage != Withheld
-	hasKeys := c.Found.ByKeys && !c.Found.Unsaved || hasNoRows
-	return p.Saves && p.Group == "" && !p.Stateful && isCounted && hasKeys && !s.hasNewFunction()
+	return p.Saves && !p.HasSum && isCounted && (c.Found.Named || hasNoRows) && !s.hasNewFunction()
 }
 
 // keepKinds keeps all rows of the kinds that the question is about.

@@ -3,6 +3,7 @@ package guard
 import (
 	"bytes"
 	"strings"
+	"time"
 )
 
 // MarkHeader is the header with the Mark of a change. A change that has the ID of its transaction
@@ -21,8 +22,6 @@ const (
 	ByOrderedReload Orderer = "reload"
 	// ByUser marks a repair whose losses a user has confirmed.
 	ByUser Orderer = "user"
-	// ByKeep marks a repair after the answer keep. It adds rows, and notes the others as kept.
-	ByKeep Orderer = "keep"
 )
 
 // Mark says who has ordered a change.
@@ -44,12 +43,15 @@ func (m Mark) String() string {
 func ParseMark(value string) Mark {
 	by, incident, _ := strings.Cut(value, " ")
 	switch Orderer(by) {
-	case ByLog, ByOrderedReload, ByUser, ByKeep:
+	case ByLog, ByOrderedReload, ByUser:
 		return Mark{By: Orderer(by), Incident: incident}
 	default:
 		return Mark{Incident: incident}
 	}
 }
+
+// DeliveryIncident returns the incident of the deletes that complete deliveries cause on a day.
+func DeliveryIncident(at time.Time) string { return "deliveries-" + at.UTC().Format(time.DateOnly) }
 
 // NamesIncident reports whether the value of a MarkHeader has an incident.
 func NamesIncident(value []byte) bool { return bytes.IndexByte(value, ' ') >= 0 }

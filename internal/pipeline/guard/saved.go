@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -12,6 +13,8 @@ const (
 	SavesKey = "saved.rows.enabled"
 	// SavedNotePrefix begins the names of a sink's notes that hold a SavedTable.
 	SavedNotePrefix = "saved/"
+	// UnsweptNotePrefix, followed by a source table, names a sink's note with a value of Report.Unswept.
+	UnsweptNotePrefix = "unswept/"
 	// RequestSignal is the kind of signal whose data is a Request.
 	RequestSignal = "saved-rows"
 	// ReportDetail is the key of a sink's Report in the details of its task.
@@ -60,6 +63,11 @@ type Request struct {
 	Discard []string `json:"discard,omitempty"`
 	// Release ends the keeping of rows in the copies of these source tables.
 	Release []string `json:"release,omitempty"`
+	// Keep notes these rows as kept.
+	Keep *Rows `json:"keep,omitempty"`
+	// Remove saves and deletes these rows. Mark is that of their repair.
+	Remove *Rows  `json:"remove,omitempty"`
+	Mark   string `json:"mark,omitempty"`
 	// Proven has, by source table, the gap after which its copy is right again. Only the worker reads it.
 	Proven map[string]string `json:"proven,omitempty"`
 }
@@ -75,6 +83,9 @@ type Result struct {
 type Report struct {
 	Tables  []SavedTable `json:"tables,omitempty"`
 	Results []Result     `json:"results,omitempty"`
+	// Unswept has, by source table, the time in Unix milliseconds of the latest reload that could not
+	// remove stale rows.
+	Unswept map[string]int64 `json:"unswept,omitempty"`
 }
 
 // nameBytesMax is PostgreSQL's limit for a name, the lowest of all targets.
@@ -87,6 +98,9 @@ func SavedName(copyName, id string) string { return sideName(copyName, "saved", 
 // for all connectors, so the rows stay kept when an edit replaces the sink.
 func KeptName(copyName string) string { return sideName(copyName, "kept", "") }
 
+// WorkName returns the name of a table that a sink needs for a while. purpose tells such tables apart.
+func WorkName(copyName, purpose string) string { return sideName(copyName, "work", purpose) }
+
 // sideName leaves a namespace as it is, and shortens only the table's own name.
 func sideName(name, kind, id string) string {
 	dot := strings.LastIndexByte(name, '.') + 1
@@ -96,11 +110,13 @@ func sideName(name, kind, id string) string {
 	return name[:dot] + strings.ToValidUTF8(own[:min(len(own), nameBytesMax-len(suffix))], "") + suffix
 }
 
-// IsSideName reports whether a name is a result of SavedName or KeptName. No source captures such a
-// table, because the masks for the copy would not apply to it.
+// IsSideName reports whether a name is a result of SavedName, KeptName or WorkName. No source captures
+// such a table, because the masks for the copy would not apply to it.
 func IsSideName(name string) bool {
 	at := strings.LastIndexByte(name, '_')
 	stem, hash := name[:at+1], name[at+1:]
-	hasKind := strings.HasSuffix(stem, "__saved_") || strings.HasSuffix(stem, "__kept_")
+	hasKind := slices.ContainsFunc([]string{"__saved_", "__kept_", "__work_"}, func(kind string) bool {
+		return strings.HasSuffix(stem, kind)
+	})
 	return hasKind && len(hash) == 8 && strings.Trim(hash, "0123456789abcdef") == ""
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/verify"
+	"github.com/millrace/millrace/internal/verify/erase"
 )
 
 // Request says which tables to compare, and how.
@@ -96,7 +97,7 @@ func (c *Comparison) Run(ctx context.Context, tell Events) (unfit, err error) {
 		tell.At(p.Source.Table, work.Progress)
 		r, err := work.Run(ctx)
 		if err == nil && c.request.Repair {
-			err = work.Repair(ctx, p.ask, p.keeps)
+			err = work.Repair(ctx, p.ask, erase.Rows, p.keeps)
 		}
 		if r.Rows > 0 || err == nil {
 			tell.Report(r)

@@ -109,6 +109,8 @@ type Comparison struct {
 	Failing string
 	// SourceKeys means that the report's keys are those of the source's rows.
 	SourceKeys bool
+	// Shape is that of the results. It is nil if no row has passed the steps.
+	Shape *record.Table
 }
 
 // comparison is the state of Route.Compare.
@@ -146,7 +148,7 @@ func (r *Route) Compare(ctx context.Context, from, name string, run func(*verify
 		}
 		c.Report = &verify.Report{}
 	}
-	c.SourceKeys = c.keepsKeys(name)
+	c.SourceKeys, c.Shape = c.keepsKeys(name), c.result.last
 	if runs && c.result.columns == nil { // no row has shown which columns the copy should have
 		c.Report.NotCompared = nil
 	}

@@ -96,6 +96,9 @@ func (e *Engine) Close() {
 
 // Route is the way of a source's tables to a target.
 type Route struct {
+	// Effects may be nil. It returns what the pipeline's tasks have seen a function do to a table.
+	Effects func(context.Context, change.EffectID) change.Effect
+
 	engine *Engine
 	source *pairing.End
 	steps  []*step
@@ -294,38 +297,4 @@ func (r *Route) scatters(ctx context.Context, t *table) bool {
 		r.prepare(ctx, s)
 		return s.function != nil && s.function.GetsDeletes()
 	})
-}
-
-// Limits says how far a comparison can follow the steps of a table.
-type Limits struct {
-	// Unchecked are the columns that a skipped step may change.
-	Unchecked []string
-	// Doubt names a skipped step that may cause any difference, and says why it is skipped.
-	Doubt string
-	// runs means that a step changes the rows. Otherwise the source's table stands for them.
-	runs bool
-}
-
-// Examine starts the steps of a schema.table.
-func (r *Route) Examine(ctx context.Context, name string) (l Limits) {
-	own := true
-	r.walk(r.tables[name], len(r.steps), func(t *table, steps []*step) {
-		l.runs = l.runs || t.sum != nil
-		var changing *step // a skipped step whose columns a later step may read
-		for _, s := range steps {
-			r.prepare(ctx, s)
-			doubted := s
-			switch {
-			case s.skipped == nil:
-				l.runs, doubted = true, changing
-			case s.known && own:
-				l.Unchecked, changing, doubted = append(l.Unchecked, s.changes...), s, nil
-			}
-			if doubted != nil && l.Doubt == "" {
-				l.Doubt = fmt.Sprintf("%s %v", doubted.Label, doubted.skipped)
-			}
-		}
-		own = false
-	})
-	return l
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/verify/remote"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
@@ -24,6 +25,7 @@ const (
 	callPipeline = remote.Method[string, sentPipeline]("pipeline")
 	callToken    = remote.Method[int64, int64]("token")
 	callSignal   = remote.Method[signalRequest, none]("signal")
+	callAskSink  = remote.Method[sinkRequest, none]("ask-sink")
 	callEntry    = remote.Method[tableID, []byte]("entry")
 	callSwap     = remote.Method[swapRequest, bool]("swap")
 	callRemove   = remote.Method[tableID, none]("remove")
@@ -39,6 +41,11 @@ type tableRequest struct{ Connector, Table string }
 type signalRequest struct {
 	Connector string
 	Signal    api.Signal
+}
+
+type sinkRequest struct {
+	Sink    string
+	Request guard.Request
 }
 
 // swapRequest replaces an entry, if its JSON is still Old.
@@ -101,6 +108,10 @@ func (c Cluster) withLeaderLink(l *remote.Link) Cluster {
 		_, err := callSignal.Call(ctx, l, signalRequest{connector, s})
 		return err
 	}
+	c.AskSink = func(ctx context.Context, sink string, request guard.Request) error {
+		_, err := callAskSink.Call(ctx, l, sinkRequest{sink, request})
+		return err
+	}
 	return c
 }
 
@@ -153,20 +164,19 @@ func (c *Cluster) serveFacts(l *remote.Link) {
 
 var errNoOrder = errors.New("the leader has withdrawn the order for the repair")
 
-// serveWrites passes a job's signals on. I10: all but a barrier's token need an open order.
+// serveWrites passes a job's signals and requests on. I10: all but a barrier's token need an open order.
 func (c *Cluster) serveWrites(l *remote.Link, isOrdered func() bool) {
-	permit := func(ctx context.Context, _ none) (none, error) {
+	callSignal.Handle(l, func(ctx context.Context, r signalRequest) (none, error) {
+		if r.Signal.Type != connectors.SyncSignal && (ctx.Err() != nil || !isOrdered()) {
+			return none{}, errNoOrder
+		}
+		return none{}, c.Signal(ctx, r.Connector, r.Signal)
+	})
+	callAskSink.Handle(l, func(ctx context.Context, r sinkRequest) (none, error) {
 		if ctx.Err() != nil || !isOrdered() {
 			return none{}, errNoOrder
 		}
-		return none{}, nil
-	}
-	callPermit.Handle(l, permit)
-	callSignal.Handle(l, func(ctx context.Context, r signalRequest) (none, error) {
-		if _, err := permit(ctx, none{}); err != nil && r.Signal.Type != connectors.SyncSignal {
-			return none{}, err
-		}
-		return none{}, c.Signal(ctx, r.Connector, r.Signal)
+		return none{}, c.AskSink(ctx, r.Sink, r.Request)
 	})
 }
 

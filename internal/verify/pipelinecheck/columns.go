@@ -8,14 +8,21 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/verify"
+	"github.com/millrace/millrace/internal/verify/derive"
 )
 
 // columnPlan says which columns of a table a comparison leaves out.
 type columnPlan struct {
 	skip func(column string) bool
 	// doubt names a step that may change the table in unknown ways. Then a difference proves nothing.
-	doubt string
+	doubt  string
+	limits derive.Limits
+	// drops has the kinds of changes whose lack is no difference, because a skipped function drops some.
+	drops change.Effect
 }
 
 // exceptions returns a test of whether a pattern of except matches a column of the table schema.name.
@@ -34,7 +41,7 @@ func (s *session) omits(table string) bool { return exceptions(s.except, table)(
 // planColumns plans the copy of a pair's table, or of a table that a step makes of its rows.
 func (s *session) planColumns(ctx context.Context, p *pair, table string) columnPlan {
 	limits, declared := p.route.Examine(ctx, p.id.table), exceptions(s.except, table)
-	plan := columnPlan{skip: func(column string) bool {
+	plan := columnPlan{limits: limits, skip: func(column string) bool {
 		return declared(column) || slices.Contains(limits.Unchecked, column)
 	}}
 	// Transforms in a config override do not run in the comparison.
@@ -49,7 +56,28 @@ func (s *session) planColumns(ctx context.Context, p *pair, table string) column
 		}
 	}
 	plan.doubt = cmp.Or(limits.Doubt, plan.doubt)
+	if plan.doubt == "" && limits.Function != "" {
+		plan.doubt = s.doubtEffect(p, limits)
+	}
+	if plan.doubt == "" {
+		plan.drops = limits.Effect
+	}
 	return plan
+}
+
+// doubtEffect says why the known effect of a skipped function does not explain all that the copy may
+// lack, or returns "". A repair of a row on which the function has failed would only fail again.
+func (s *session) doubtEffect(p *pair, limits derive.Limits) string {
+	tolerates := func(m pipeline.Member) bool { return strings.EqualFold(m.Config[config.ErrorsTolerance], "all") }
+	switch state, _ := s.control(p.id); {
+	case state.LacksChange:
+		return limits.Function + " is not deterministic, and a user has skipped a change"
+	case slices.ContainsFunc(s.pipeline.Path(p.source.Part, p.sink.Part), tolerates):
+		return limits.Function + " is not deterministic, and its errors are tolerated"
+	case s.strict && limits.Effect.Drops():
+		return limits.Function + " is not deterministic, and drops changes"
+	}
+	return ""
 }
 
 // unchecked returns the columns of a table and its copy that a report does not cover. It leaves out

@@ -61,8 +61,10 @@ type result struct {
 	report *verify.Report
 	// work is the last comparison of the rows, or nil.
 	work *verify.Comparison
-	// created has the comparisons of the differing tables that a function makes of the table's rows.
-	created []*verify.Comparison
+	// named has the differences of the table, and of those that a function makes of its rows.
+	named []namedRows
+	// excused has the differences that a function explains, because it drops changes.
+	excused control.Difference
 	// found has the counts of the table, or of that created table which a repair would change most.
 	found control.Difference
 	// kept has the kinds of rows that differ on purpose.
@@ -217,14 +219,12 @@ func (s *session) compareCopy(ctx context.Context, a *attempt, copied *pairing.P
 		return
 	}
 	halted := s.halted(s.recent, p.id)
-	c, err := p.route.Compare(ctx, p.id.table, name, func(d *verify.Derived) (*verify.Report, error) {
-		if d == nil {
-			return s.run(ctx, a, copied, plan, halted != nil)
-		}
-		return s.run(ctx, a, copied.Through(d), plan, halted != nil)
-	})
+	c, err := s.compareRows(ctx, a, copied, &plan, halted != nil)
 	r := c.Report
 	keptExtra, keptChanged := r.KeptByKind()
+	if rows, ok := nameRows(copied, c); ok {
+		a.named = []namedRows{rows}
+	}
 	a.OnlyChanges = r.Limited
 	a.kept = control.Kept{Keys: r.KeptByKey() > 0, Extra: keptExtra > 0, Changed: keptChanged > 0}
 	a.KeptRows = r.KeptExtra + r.KeptChanged + r.KeptMissing
@@ -251,17 +251,64 @@ func (s *session) compareCopy(ctx context.Context, a *attempt, copied *pairing.P
 	if a.Result == api.ProofEqual && c.Failing != "" {
 		a.Result, a.Reason, a.EqualUnixMS = api.ProofPartial, c.Failing+" fails for some rows", 0
 	}
+	a.excuse(r, plan)
 	if slices.ContainsFunc(a.Excluded, exceptions(s.except, name)) {
 		plan.doubt = "" // a user who lists a table's changed columns says that the others stay
 	}
 	if a.Result == api.ProofDifferent {
-		s.qualify(a, halted, c, plan.doubt, name)
+		s.qualify(a, halted, c, plan, name)
 	}
 }
 
-// qualify makes a difference unknown if a held change or a step may explain it. skipped names a step
-// that the comparison has not run.
-func (s *session) qualify(a *attempt, halted error, c derive.Comparison, skipped, table string) {
+// compareRows compares again while the effects of skipped functions explain more of a difference.
+func (s *session) compareRows(ctx context.Context, a *attempt, copied *pairing.Pair, plan *columnPlan, halted bool,
+) (c derive.Comparison, err error) {
+	p, name := a.pair, nameOf(copied.Table)
+	for range attemptsMax {
+		c, err = p.route.Compare(ctx, p.id.table, name, func(d *verify.Derived) (*verify.Report, error) {
+			if d == nil {
+				return s.run(ctx, a, copied, *plan, halted)
+			}
+			return s.run(ctx, a, copied.Through(d), *plan, halted)
+		})
+		if len(c.Report.Differences)+len(c.Report.Lacking) == 0 {
+			return c, err
+		}
+		hasChanged, errNotes := s.replan(ctx, p, name, plan)
+		if errNotes != nil {
+			c.Report = &verify.Report{}
+			return c, fmt.Errorf("cannot read what %s changes: %w", plan.limits.Function, errNotes)
+		}
+		if !hasChanged {
+			return c, err
+		}
+	}
+	plan.doubt = plan.limits.Function + " keeps changing further columns"
+	return c, err
+}
+
+// excuse takes the rows that a function may have dropped out of the kept ones. They make a result partial.
+func (a *attempt) excuse(r *verify.Report, plan columnPlan) {
+	var rows control.Counts
+	if plan.drops.DropsRows {
+		rows.Missing = r.KeptMissing
+	}
+	if plan.drops.DropsUpdates {
+		_, rows.Changed = r.KeptByKind()
+	}
+	if rows.Total() == 0 {
+		return
+	}
+	a.excused, a.KeptRows = control.Difference{Counts: rows, CopyRows: r.CopyRows()}, a.KeptRows-rows.Total()
+	if a.Result == api.ProofEqual {
+		a.Result, a.EqualUnixMS = api.ProofPartial, 0
+		a.Reason = fmt.Sprintf("%s drops changes, which may explain %d missing and %d changed rows; the rest is equal",
+			plan.limits.Function, rows.Missing, rows.Changed)
+	}
+}
+
+// qualify makes a difference unknown if a held change or a skipped step may explain it.
+func (s *session) qualify(a *attempt, halted error, c derive.Comparison, plan columnPlan, table string) {
 	_, progress := s.cluster.synced(a.pair.id)
 	isBehind := progress.State != "" && progress.State != api.TableStreaming && !s.isStalled(a.pair.id)
 	switch {
@@ -275,9 +322,12 @@ func (s *session) qualify(a *attempt, halted error, c derive.Comparison, skipped
 		a.cause = causeBusy
 	case c.Doubt != "":
 		a.unknown(mayExplain(c.Doubt, a.Reason))
-	case skipped != "":
+	case plan.doubt != "":
 		a.Result, a.Keys = api.ProofUnknown, nil // the step may mask the keys
-		a.Reason = describeSkipped(s.explain(errors.New(skipped)), a.Reason, table, c.Report)
+		a.Reason = describeSkipped(s.explain(errors.New(plan.doubt)), a.Reason, table, c.Report)
+		if plan.limits.NeedsLoad {
+			a.Reason += ". After a reload of the table, Millrace knows these columns by itself"
+		}
 	}
 }
 
@@ -315,7 +365,9 @@ func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan col
 	o := p.Options(verify.Options{
 		Skip: plan.skip, Hidden: true, RowsPerSecond: s.rowsPerSecond, Looks: looksMax,
 		Marks: cmp.Or(s.marks, marksNeeded), Most: s.differencesMax, Strict: s.strict,
-		KeepExtra: state.Kept.Extra && !s.strict, KeepChanged: state.Kept.Changed && !s.strict,
+		KeepExtra:   state.Kept.Extra && !s.strict || plan.drops.DropsDeletes,
+		KeepChanged: state.Kept.Changed && !s.strict || plan.drops.DropsUpdates,
+		KeepMissing: plan.drops.DropsRows,
 	})
 	o.Kept = p.Beside(guard.KeptName(p.Copy.Table))
 	if nameOf(p.Table) == a.pair.id.table {
@@ -338,7 +390,6 @@ func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan col
 			return done || halted, nil
 		}, nil
 	}
-	o.Permit = s.controller().permit
 	work := verify.New(o)
 	a.work = work
 	s.step(func() string { return fmt.Sprintf("comparing %s: %d rows", nameOf(p.Table), work.Progress()) })

@@ -18,7 +18,6 @@ const (
 	callClear  = remote.Method[control.Task, bool]("clear")
 	callReport = remote.Method[reportRequest, *control.Task]("report")
 	callPace   = remote.Method[control.Reading, control.Grant]("pace")
-	callPermit = remote.Method[none, none]("permit")
 )
 
 type copyState struct {
@@ -76,12 +75,6 @@ func (c controller) Repair(ctx context.Context, ids []control.ID, work func(cont
 	working.Lock()
 	defer working.Unlock()
 	hasEnded = true
-	return err
-}
-
-// permit is verify.Options.Permit.
-func (c controller) permit(ctx context.Context) error {
-	_, err := callPermit.Call(ctx, c.leader, none{})
 	return err
 }
 

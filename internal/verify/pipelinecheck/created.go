@@ -56,9 +56,7 @@ func (a *attempt) include(name string, b *attempt) {
 		if a.Result != api.ProofDifferent || b.found.IsWorseThan(a.found) {
 			a.found = b.found
 		}
-		if b.found.Extra > 0 && b.work != nil && len(a.pair.To.Copies.Current) == 0 {
-			a.created = append(a.created, b.work)
-		}
+		a.named = append(a.named, b.named...)
 	}
 	if slices.Index(severities, b.Result) > slices.Index(severities, a.Result) {
 		a.Result, a.cause, a.doubtful, a.structural = b.Result, b.cause, b.doubtful, b.structural

@@ -173,6 +173,10 @@ func (r *jobRun) complete(ctx context.Context, task control.Task, found result) 
 // rows, and continues the comparison where the last one has stopped.
 func (r *jobRun) repairRounds(ctx context.Context, task control.Task, found result) {
 	for follows := true; follows && r.job.Clear(ctx, task); {
+		if task.KeepsKeys && found.found.Extra+found.found.Changed > 0 {
+			found, task, follows = r.keepRound(ctx, task, found)
+			continue
+		}
 		done, err := r.repair(ctx, found, task.RepairMark())
 		if err != nil {
 			r.cluster.Log.Warn("cannot repair a copy", "connector", found.Sink, "table", found.Table, "err", r.explain(err))
@@ -191,6 +195,20 @@ func (r *jobRun) repairRounds(ctx context.Context, task control.Task, found resu
 		found.EqualUnixMS = min(found.EqualUnixMS, asOf)
 		task, follows = r.report(ctx, task, found, outcome)
 	}
+}
+
+// keepRound carries out the answer keep for the found rows, and compares again.
+func (r *jobRun) keepRound(ctx context.Context, task control.Task, found result) (result, control.Task, bool) {
+	r.announce("keeping rows of " + found.Table)
+	if err := r.keepRows(ctx, found); err != nil {
+		r.cluster.Log.Warn("cannot keep rows by their keys", "connector", found.Sink, "table", found.Table,
+			"err", r.explain(err))
+	}
+	r.repaired = found.report
+	next := r.count(ctx, found.pair, marksNeeded)
+	r.repaired = nil
+	task, follows := r.report(ctx, task, next, control.Outcome{Unkept: next.KeptRows <= found.KeptRows})
+	return next, task, follows
 }
 
 // report adds a result to an outcome, and passes that to the controller.
@@ -228,9 +246,10 @@ func (s *session) describe(ctx context.Context, r result, o *control.Outcome) {
 	case api.ProofDifferent:
 		o.Verdict, o.Found = control.Different, r.found
 		o.Found.Summary, o.Found.ByKeys = r.Reason, canRepair(r.pair, r)
-		o.Found.Unsaved = o.Found.ByKeys && r.report == nil
+		o.Found.Direct, o.Found.Named = o.Found.ByKeys && r.report == nil, len(r.named) > 0
 	default:
 		o.Verdict, o.Complete = control.Equal, r.Result == api.ProofEqual && s.covers(ctx, r)
+		o.Excused = r.excused
 	}
 }
 
@@ -239,7 +258,7 @@ func (s *session) describe(ctx context.Context, r result, o *control.Outcome) {
 func (s *session) covers(ctx context.Context, r result) bool {
 	plan := s.planColumns(ctx, r.pair, r.Table)
 	unchecked := func(column string) bool { return plan.skip(column) && r.pair.Copied(column) || len(r.Created) > 0 }
-	return plan.doubt == "" && !slices.ContainsFunc(r.Excluded, unchecked)
+	return plan.doubt == "" && plan.limits.Function == "" && !slices.ContainsFunc(r.Excluded, unchecked)
 }
 
 // reloadsSeparately returns control.Outcome.Separate. Sources read a table for all sinks if it has no

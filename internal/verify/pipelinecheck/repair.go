@@ -18,7 +18,7 @@ const requestsAhead = 24
 // canRepair reports whether repair can do anything about a result.
 func canRepair(p *pair, r result) bool {
 	if r.report == nil {
-		return len(r.created) > 0
+		return len(r.createdExtra()) > 0
 	}
 	keys, _ := r.report.RepairKeys(p.Key())
 	return len(keys) > 0 && p.From.DB != nil
@@ -31,14 +31,7 @@ func (s *session) repair(ctx context.Context, r result, mark guard.Mark) (done c
 		s.announce(fmt.Sprintf("repairing %d rows of %s", len(keys), p.id.table))
 		return r.found.Counts, s.reread(ctx, p, keys, extra, mark)
 	}
-	// No record of the source leads to an extra row of a table that a function creates, so a reload
-	// would leave it.
-	for _, c := range r.created {
-		if err := c.DeleteExtra(ctx); err != nil {
-			return done, err
-		}
-	}
-	return control.Counts{Extra: r.found.Extra}, nil
+	return control.Counts{Extra: r.found.Extra}, s.removeRows(ctx, r, mark)
 }
 
 // reread has the source write the rows with some keys for a pair's sink, and waits until they have

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/pipeline/supervisor"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	"github.com/millrace/millrace/internal/verify/derive"
@@ -41,8 +42,13 @@ type Cluster struct {
 	Status func(pipeline string) (*api.PipelineStatus, error)
 	// Steps has the Runtime and the Dir. Each comparison and preview gets a copy.
 	Steps derive.Engine
-	Draft func(ctx context.Context, name string, spec *api.PipelineSpec) (*pipeline.Pipeline, error)
-	Kafka func() kafka.Config
+	// Effects is nil on the leader. OffsetsTopic has the notes that it caches.
+	Effects      *EffectCache
+	OffsetsTopic string
+	// AskSink returns when a pipeline's sink has carried out a request.
+	AskSink func(ctx context.Context, sink string, request guard.Request) error
+	Draft   func(ctx context.Context, name string, spec *api.PipelineSpec) (*pipeline.Pipeline, error)
+	Kafka   func() kafka.Config
 	// StopConnector returns when no task of the connector runs.
 	StopConnector func(ctx context.Context, connector string) error
 	SetState      func(ctx context.Context, connector string, state commandv1.TargetState) error

@@ -220,6 +220,7 @@ func (e *end) survey(ctx context.Context) ([]connectors.SurveyedTable, error) {
 // pairs finds a target's copies of a source's tables, and of the tables of sums.
 func (s *session) pairs(ctx context.Context, source, sink *end, tables []connectors.SurveyedTable) (list []*pair) {
 	route := s.engineOf(sink).Route(source.End, tables, s.pipeline.Route(source.Part, sink.Part))
+	route.Effects = s.effectsOn(source.Part, sink.Part)
 	tables = slices.DeleteFunc(route.Tables(), func(t connectors.SurveyedTable) bool {
 		return !s.pipeline.Copies(sink.Member, nameOf(t))
 	})

@@ -199,10 +199,6 @@ func (a *aggregator) describe(ctx context.Context, _ *kafka.Fetched, e tableeven
 	if e.Kind != connectors.TableReloadEnded || a.isTruncation(&e) { // otherwise targets of events have missed changes
 		e.Cause = ""
 	}
-	e.Shortfall, err = shortfallOfGroups(a.tx, e.Shortfall)
-	if err != nil {
-		return err
-	}
 	e.Name, e.Origin, e.Definition, e.Approximate = a.sibling(e.Name), a.sibling(e.Origin), nil, false
 	e.Sample = &tableevent.Sample{Key: sample.Key, Value: sample.Value}
 	headers, err := e.Encode()

@@ -252,8 +252,6 @@ func (g *engine) applyMessage(ctx context.Context, m *kafka.Fetched, inputs []*i
 		var to audience
 		if g.origin != tableevent.OriginLog && !g.backlog.holds(m) {
 			to = reloader{g}.audienceOf(in)
-		} else if sinks := tableevent.ExceptedSinks(m.Headers); sinks != "" && g.origin == tableevent.OriginLog {
-			to.sinks = tableevent.ExceptPrefix + sinks
 		}
 		err = cmp.Or(err, g.address(ctx, to))
 		if decoded.Truncate && err == nil {
@@ -288,9 +286,6 @@ func (g *engine) applyChange(ctx context.Context, m *kafka.Fetched, index int, i
 	}
 	if rejected != nil || e.old == nil && e.row == nil {
 		return rejected, nil
-	}
-	if e.row == nil && tableevent.ExceptedSinks(m.Headers) != "" {
-		reloader{g}.noteExceptedDelete(in)
 	}
 	g.timeMS = c.Source.TimeMS
 	return nil, in.apply(ctx, e)

@@ -90,15 +90,12 @@ type ledger struct {
 	Had        map[string]int64
 	Inherited  map[string]bool
 	Consenting sinkSet
-	// Excepted counts, by input, the deletes that some sinks have skipped since the last reload.
-	Excepted map[string]int64 `json:",omitempty"`
 }
 
 const ledgerKey = "l"
 
 func (l *ledger) load(tx Transaction) error {
 	l.Running, l.Had, l.Inherited = map[string]terms{}, map[string]int64{}, map[string]bool{}
-	l.Excepted = map[string]int64{}
 	if stored := tx.Get(ledgerKey); stored != nil {
 		if err := json.Unmarshal(stored, l); err != nil {
 			return fmt.Errorf("cannot read the state: %w", err)

@@ -14,7 +14,7 @@ import (
 
 // audience says who gets the marked results. The zero value means all sinks.
 type audience struct {
-	// sinks is a list as in TableEvent.For, or begins with tableevent.ExceptPrefix.
+	// sinks is a list as in TableEvent.For.
 	sinks string
 	// silent leaves out all results, and noDeletes the deletes.
 	silent, noDeletes bool
@@ -43,12 +43,6 @@ func (r reloader) noteSilentChange() {
 		l.Behind, l.Current = true, nil
 		l.save(r.tx)
 	}
-}
-
-// noteExceptedDelete lets the input's next reload count a deleted row as a stale one.
-func (r reloader) noteExceptedDelete(in *input) {
-	r.ledger.Excepted[in.name]++
-	r.ledger.save(r.tx)
 }
 
 // noteEvent follows the reloads of a stream's input. Their terms can change until they end.
@@ -108,13 +102,10 @@ func (r reloader) noteDepletion(ctx context.Context, in *input, e *tableevent.Ev
 	} else if !l.Inherited[in.name] {
 		l.Inherited[in.name], l.Consenting = true, nil
 	}
-	excepted := l.Excepted[in.name]
-	delete(l.Excepted, in.name)
 	if in == r.replaced || termsOf(e).isPlain() {
 		return nil
 	}
 	all, stale, err := in.count(ctx, began)
-	all, stale = all+excepted, stale+excepted
 	if err == nil && guard.DeletesMuch(stale, all) {
 		l.Had[in.name], l.Consenting = max(l.Had[in.name], all), nil
 	}
