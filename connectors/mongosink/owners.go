@@ -62,6 +62,12 @@ func (m *mirror) WriteOwners(ctx context.Context, owners map[string]guard.Owner)
 	return explain(err)
 }
 
+// DeleteOwner implements follow.ForgettingLedger.
+func (m *mirror) DeleteOwner(ctx context.Context, name string) error {
+	_, err := m.db.Collection(catalogName).DeleteOne(ctx, bson.D{{Key: "_id", Value: ownerID{name}}})
+	return explain(err)
+}
+
 // HasTable implements follow.Ledger.
 func (m *mirror) HasTable(ctx context.Context, name string) (bool, error) {
 	info, err := m.describe(ctx, name)

@@ -101,6 +101,11 @@ func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) e
 	return nil
 }
 
+// DeleteOwner implements follow.ForgettingLedger.
+func (t *task) DeleteOwner(ctx context.Context, name string) error {
+	return unlessNotFound(t.request(ctx, http.MethodDelete, t.ownerPath(name), nil, nil))
+}
+
 // HasTable implements follow.Ledger.
 func (t *task) HasTable(ctx context.Context, name string) (bool, error) {
 	x, err := t.readIndex(ctx, name)

@@ -19,6 +19,7 @@ var (
 	_ contract.TableReleaser   = (*task)(nil)
 	_ contract.CutoverRecorder = (*task)(nil)
 	_ follow.Ledger            = (*streamTarget)(nil)
+	_ follow.ForgettingLedger  = (*streamTarget)(nil)
 )
 
 // ownersPerStatement bounds the size of a statement.
@@ -142,6 +143,15 @@ func (l *ledger) WriteOwners(ctx context.Context, owners map[string]guard.Owner)
 		rows[key] = fmt.Sprintf("('/owner','','%s',-3,'',%s)", key, l.syntax.TextLiteral(string(text)))
 	}
 	return l.writeRows(ctx, slices.Sorted(maps.Values(rows)))
+}
+
+// DeleteOwner implements follow.ForgettingLedger.
+func (l *ledger) DeleteOwner(ctx context.Context, name string) error {
+	if err := l.findSchema(ctx); err != nil {
+		return err
+	}
+	return l.execute(ctx, "DELETE FROM "+l.syntax.Quote(l.states)+
+		" WHERE connector='/owner' AND topic='' AND source='"+l.keyOf(name)+"'")
 }
 
 // writeRows inserts or updates rows of the table of states, which are given as SQL.

@@ -127,7 +127,7 @@ func (f *Follower) Admit(ctx context.Context, records []record.Record) ([]record
 	if g == nil {
 		return records, nil
 	}
-	if err := f.Load(ctx); err != nil {
+	if err := runSteps(ctx, f.Load, f.owners.awaitFormerOwners); err != nil {
 		return nil, err
 	}
 	refused, err := deleteList{g}.collect(ctx, records)

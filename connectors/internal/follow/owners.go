@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
@@ -26,6 +27,12 @@ type Ledger interface {
 	HasTable(ctx context.Context, table string) (bool, error)
 }
 
+// ForgettingLedger is a Ledger whose records would outlive their tables.
+type ForgettingLedger interface {
+	// DeleteOwner removes the record of a table, if there is one.
+	DeleteOwner(ctx context.Context, table string) error
+}
+
 // ownership keeps a pipeline's sink away from the tables of other pipelines and of applications.
 type ownership struct {
 	// ledger is nil if the sink belongs to no pipeline.
@@ -37,6 +44,8 @@ type ownership struct {
 	checked  time.Time
 	// inherited means that the tables of the stored states have their records.
 	inherited bool
+	// sharedUntil is the time until which the former owner of a table may still write to it.
+	sharedUntil time.Time
 }
 
 func newOwnership(target Target, tc connectors.TaskContext) ownership {
@@ -83,7 +92,35 @@ func (o *ownership) record(ctx context.Context, table string, now, next guard.Ow
 	if err := o.ledger.WriteOwners(ctx, map[string]guard.Owner{table: next}); err != nil {
 		return fmt.Errorf("cannot record the owner of table %s: %w", table, err)
 	}
+	if now.State == guard.Owned && now.Pipeline != next.Pipeline {
+		o.sharedUntil = time.Now().Add(ownerAge)
+	}
 	return nil
+}
+
+// awaitFormerOwners returns when all pipelines have noticed that this sink has taken their tables over.
+func (o *ownership) awaitFormerOwners(ctx context.Context) error {
+	if o.sharedUntil.IsZero() {
+		return nil
+	}
+	err := backoff.Sleep(ctx, time.Until(o.sharedUntil))
+	if err == nil {
+		o.sharedUntil = time.Time{}
+	}
+	return err
+}
+
+// forget deletes the record of a table that an event has dropped or renamed.
+func (o *ownership) forget(ctx context.Context, table string) error {
+	ledger, canForget := o.ledger.(ForgettingLedger)
+	if !canForget {
+		return nil
+	}
+	if exists, err := o.ledger.HasTable(ctx, table); exists || err != nil {
+		return err
+	}
+	delete(o.admitted, table)
+	return ledger.DeleteOwner(ctx, table)
 }
 
 // renew checks all tables in use with one request, and forgets the others.
@@ -169,13 +206,17 @@ func (o *ownership) inherit(ctx context.Context, names []string) error {
 func (e *event) applyOwned(ctx context.Context) error {
 	f := e.f
 	f.RecordOwners(ctx)
-	delete(f.owners.admitted, e.s.Target)
-	err := f.CheckOwner(ctx, e.s.Target)
+	former := e.s.Target
+	delete(f.owners.admitted, former)
+	err := f.CheckOwner(ctx, former)
 	if isOwned(err) && e.Kind == connectors.TableDropped { // the table stays with its owner
-		err = e.release(ctx, e.s)
+		former, err = "", e.release(ctx, e.s)
 	}
 	if err == nil {
 		err = e.apply(ctx)
+	}
+	if err == nil && former != "" && len(f.StatesOf(former)) == 0 {
+		err = f.owners.forget(ctx, former)
 	}
 	if err != nil {
 		return err
