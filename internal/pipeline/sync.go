@@ -209,8 +209,7 @@ func (o observation) obstacle(tables []api.PipelineTable) (cause string, final b
 			}
 			// Large transactions stall tasks.
 			lacksDetails := p.Code == connectors.CodeOldValuesMissing || p.Code == connectors.CodeContextIncomplete
-			isOfPastRows := p.Code == connectors.CodeValuesChanged && m.Role == api.RoleSource
-			passes := p.Kind == health.Stalled || isPendingRepair(p) || lacksDetails || isOfPastRows
+			passes := p.Kind == health.Stalled || isPendingRepair(p) || lacksDetails
 			if !passes && !isOfController(p) && !o.isHealing(m, p) {
 				cause = cmp.Or(cause, describeProblem(o.problemOf(m, p)))
 			}
