@@ -26,6 +26,8 @@ type maskStep struct {
 	ID string `json:"id"`
 	// Tables has the patterns of the tables that it applies to.
 	Tables []string `json:"tables"`
+	// Approved has the only columns that pass, if the step stands for such a list.
+	Approved []string `json:"approved,omitempty"`
 	// AddedUnixMS is the time at which an edit has added it. It is 0 once the copies have been loaded.
 	AddedUnixMS int64 `json:"added,omitempty"`
 }
@@ -52,7 +54,18 @@ func (p *Pipeline) masksOf(target string) (masks []maskStep) {
 			}
 		}
 	}
+	for _, table := range slices.Sorted(maps.Keys(p.Spec.Approved)) {
+		mask := newMask([]string{literal(table)}, "approved")
+		mask.Approved = p.Spec.Approved[table]
+		masks = append(masks, mask)
+	}
 	return masks
+}
+
+// isWithin reports whether a step hides nothing that an earlier one has let pass.
+func (m maskStep) isWithin(old maskStep) bool {
+	isRemoved := func(column string) bool { return !slices.Contains(m.Approved, column) }
+	return m.ID == old.ID && !slices.ContainsFunc(old.Approved, isRemoved)
 }
 
 // mayHide is false for a step that only adds columns.
@@ -72,7 +85,7 @@ func (h *history) followMasks(o observation, now time.Time) {
 		masks := append([]maskStep{}, o.masksOf(sink.Part)...)
 		for i := range masks {
 			m := &masks[i]
-			if at := slices.IndexFunc(before, func(old maskStep) bool { return old.ID == m.ID }); at >= 0 {
+			if at := slices.IndexFunc(before, m.isWithin); at >= 0 {
 				m.AddedUnixMS = before[at].AddedUnixMS
 			} else if isKnown {
 				m.AddedUnixMS = now.UnixMilli()
