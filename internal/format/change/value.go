@@ -163,6 +163,9 @@ func ParseDatum(c *record.Column, text []byte) (_ record.Datum, ok bool) {
 	if truth, err := strconv.ParseBool(string(text)); f.Type == Boolean && err == nil {
 		f.Value = strconv.AppendBool(nil, truth)
 	}
+	if whole, fraction, _ := strings.Cut(string(text), "."); (f.Type == Time || f.Type == DateTime) && c.Scale > 0 {
+		f.Value = []byte(whole + "." + fraction + strings.Repeat("0", max(0, c.Scale-len(fraction))))
+	}
 	return datumOf(c, f)
 }
 

@@ -106,9 +106,13 @@ func TestQuestionsAboutSavedRows(t *testing.T) {
 		"small table, unsaved": {[]act{due, both(finds(0, 0, 50), small)}, "needs-confirmation overwrites-much"},
 		"no sink would save":   {[]act{due, both(finds(0, 1, 0), direct)}, "needs-confirmation unsaved"},
 		"the sink saves":       {[]act{saving, due, both(finds(0, 1, 0), direct)}, repair},
-		"rows return":          {[]act{saving, lostLog, restored, recheck, equal}, "streaming"},
-		"keys are used again":  {[]act{saving, lostLog, restored, saved(500), recheck, equal}, displaced},
-		"half are used again":  {[]act{saving, lostLog, restored, saved(400), recheck, finds(0, 100, 0)}, displaced},
+		"failed repair counts": {
+			[]act{saving, due, finds(0, 150, 0), verdict(RepairFailed), saved(100), recheck, finds(0, 150, 0)},
+			"needs-confirmation overwrites-much",
+		},
+		"rows return":         {[]act{saving, lostLog, restored, recheck, equal}, "streaming"},
+		"keys are used again": {[]act{saving, lostLog, restored, saved(500), recheck, equal}, displaced},
+		"half are used again": {[]act{saving, lostLog, restored, saved(400), recheck, finds(0, 100, 0)}, displaced},
 		"displaced, confirmed": {
 			[]act{saving, lostLog, restored, saved(500), recheck, equal, user(Confirm), equal}, "streaming",
 		},

@@ -133,8 +133,13 @@ func (j judge) mayLackMost() bool {
 func (j judge) hasDisplaced(rest int64) bool {
 	c := j.c
 	isOpen := c.Answer == "" && (c.Question == DeletesMuch || c.Question == OverwritesMuch || c.Question == Displaced)
-	displaced := j.facts.Saved - c.SavedBefore
-	return isOpen && (j.facts.Saving || displaced > 0 && guard.Exceeds(displaced+rest, j.facts.Rows))
+	return isOpen && (j.facts.Saving || j.hasSavedMuch(rest))
+}
+
+// hasSavedMuch reports whether the recovery has saved rows, and these exceed the limit with some more.
+func (j judge) hasSavedMuch(more int64) bool {
+	saved := j.facts.Saved - j.c.SavedBefore
+	return saved > 0 && guard.Exceeds(saved+more, j.facts.Rows)
 }
 
 func (j judge) treatEqual() {
@@ -304,6 +309,8 @@ func (j judge) question(hadNoEffect bool) Question {
 	case j.hasNewFunction():
 		return NewFunction
 	case c.Found.Changed > 0 && !isOrdinary && guard.Exceeds(rows.Changed+rows.Extra, copyRows):
+		return OverwritesMuch
+	case c.FailedRepairs > 0 && j.hasSavedMuch(c.Found.Extra+c.Found.Changed): // they have written some rows
 		return OverwritesMuch
 	case c.Found.Direct && !j.policy.Saves:
 		return Unsaved
