@@ -261,7 +261,8 @@ sim: ## simulates a whole cluster with SEEDS seeds, starting at SEED: make sim S
 	go test ./internal/dev/sim -v -timeout 24h -sim.seeds $(SEEDS) -sim.seed $(SEED)
 
 .PHONY: sim-control
-sim-control: ## simulates the controller of copies with SEEDS seeds, starting at SEED
+sim-control: ## simulates the controller of copies, alone and with the real driver, with SEEDS seeds from SEED on
+	go test ./connectors/internal/follow -run 'Simulation$$' -timeout 24h -follow.seeds $(SEEDS) -follow.seed $(SEED)
 	go test ./internal/pipeline/control -run Simulation -timeout 24h -control.seeds $(SEEDS) -control.seed $(SEED)
 
 FUZZSQL  ?=

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
+
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
@@ -83,6 +85,77 @@ func runRestore(t *testing.T, kind, step string, incident restoreIncident) {
 			return !slices.ContainsFunc(slices.Collect(maps.Keys(before)), func(order string) bool { return !found[order] })
 		})
 	}
+}
+
+// TestRestoredMongoDB is TestRestoredSources for a replica set. A user keeps the lost documents.
+func TestRestoredMongoDB(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	for _, name := range []string{"same-address", "new-address"} {
+		t.Run(name, func(t *testing.T) { runMongoRestore(t, name == "new-address") })
+	}
+}
+
+func runMongoRestore(t *testing.T, moves bool) {
+	r, server := undoRun{tableRun: tableRun{node: startNode(t)}}, testkit.MongoInstance(t)
+	d := documents{node: r.node, db: server.Database(t)}
+	orders := d.db.Collection("orders")
+	insert := func(first, last int, state string) {
+		var list []bson.M
+		for id := first; id <= last; id++ {
+			list = append(list, bson.M{"_id": id, "tag": fmt.Sprintf("order-%d-%s", id, state)})
+		}
+		d.must(orders.InsertMany(t.Context(), list))
+	}
+	var targets []string
+	for _, kind := range tableTargets {
+		tg := newLifeTarget(t, kind)
+		r.targets = append(r.targets, tg)
+		targets = append(targets, fmt.Sprintf("{name: %s, url: %q}", tg.kind, tg.url))
+	}
+	apply := func(url string) {
+		r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], targets: [%s]}", url, strings.Join(targets, ", ")))
+	}
+	requireTags := func(when string, want map[string]int) {
+		t.Helper()
+		for _, tg := range r.targets {
+			got := map[string]int{}
+			for _, order := range tg.read([]string{"orders"})["orders"].rows {
+				got[regexp.MustCompile(`order-\d+-(\w+)`).FindStringSubmatch(fmt.Sprintf("%s", order))[1]]++
+			}
+			if !maps.Equal(got, want) {
+				t.Fatalf("%s: %s has %v, want %v:\n%s", when, tg.kind, got, want, r.status())
+			}
+		}
+	}
+	insert(1, 200, "paid")
+	url := mongoURL(t, server, d.db)
+	apply(url)
+	r.wait("copy")
+	restore := testkit.DiskSnapshot(t, "mongo")
+	insert(201, 400, "new")
+	r.wait("copy")
+	restore()
+	if moves {
+		apply(strings.Replace(url, "127.0.0.1", "localhost", 1))
+	}
+	insert(401, 405, "later") // the new oplog passes the old position
+	if r.awaitCaughtUpOrQuestions() {
+		t.Fatalf("the wait has succeeded:\n%s", r.status())
+	}
+	r.command("keep", "copy")
+	r.wait("copy")
+	requireTags("kept", map[string]int{"paid": 200, "new": 200, "later": 5})
+	r.requireKeptByKeys()
+
+	restore = testkit.DiskSnapshot(t, "mongo")
+	insert(406, 410, "lost")
+	r.wait("copy")
+	restore()
+	insert(411, 411, "later")
+	r.awaitSaved(5)
+	r.wait("copy")
+	requireTags("restored again", map[string]int{"paid": 200, "new": 200, "later": 6})
 }
 
 // awaitCaughtUpOrQuestions reports whether a wait succeeds before each target has a question.

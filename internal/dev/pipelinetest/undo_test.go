@@ -170,6 +170,82 @@ func (r undoRun) askWithoutSaving() {
 	r.requireStates("confirmed", map[string]int{"paid": 199})
 }
 
+// keepBehindJoin keeps half of the orders by their keys, which have the usual types.
+func (r undoRun) keepBehindJoin() {
+	r.write("CREATE TABLE users (id int PRIMARY KEY, name varchar(9))", "INSERT INTO users VALUES (1, 'a')",
+		`CREATE TABLE typed (a varchar(9), b date, c decimal(6,2), d uuid, e timestamptz, f bytea, g bool, h timestamp,
+			PRIMARY KEY (a, b, c, d, e, f, g, h))`,
+		`INSERT INTO typed SELECT 'Ä ' || n, date '2020-01-01' + n, n / 4.0, md5(n::text)::uuid,
+			to_timestamp(n + 0.5), '\x00ff', n % 2 = 0, '2020-01-01 10:00:00' FROM generate_series(1, 30) n`)
+	r.edit("steps: [" + restoreSteps[2].text + "]")
+	r.loseLog("DELETE FROM orders WHERE id > 100", "UPDATE orders SET state = 'open' WHERE id <= 10",
+		"DELETE FROM typed WHERE g")
+	r.await("two questions in each target", func() bool {
+		return strings.Count(string(r.status()), "To keep its rows") == 2*len(r.targets)
+	})
+	r.command("keep", "copy")
+	r.wait("copy")
+	r.requireStates("kept", map[string]int{"paid": 200})
+	r.requireKeptByKeys()
+
+	r.loseLog("DELETE FROM orders WHERE id = 50", "UPDATE orders SET state = 'sent' WHERE id = 51")
+	r.awaitSaved(2)
+	r.wait("copy")
+	r.requireStates("damage beside kept rows", map[string]int{"paid": 198, "sent": 1})
+}
+
+// addSecondSource merges another shard into copies with kept rows, which gives them another key.
+func (r undoRun) addSecondSource() {
+	r.loseLog("DELETE FROM orders WHERE id > 100")
+	r.awaitStatus("copy", "pipeline keep copy")
+	r.command("keep", "copy")
+	r.wait("copy")
+	other := sourceServer(r.t, "postgres")(r.t)
+	execute(r.t, other.db, "CREATE TABLE orders (id int PRIMARY KEY, state varchar(9))")
+	execute(r.t, other.db, "CREATE TABLE orders__saved_0123abcd (id int PRIMARY KEY)")
+	r.apply(fmt.Sprintf("{pipeline: copy, sources: [{name: source, url: %q}, {name: other, url: %q}], "+
+		"targets: [{name: postgres, url: %q}]}", r.source.url(), other.url(), r.targets[0].url))
+	r.awaitCaughtUpOrQuestions()
+	r.await("the kept orders", func() bool {
+		return len(ordersIn(r.targets[0], append(r.savedTablesOf(r.targets[0]), "orders")...)) == 200
+	})
+	if status := string(r.status()); strings.Contains(status, "0123abcd") {
+		r.t.Errorf("the source captures a table of saved rows:\n%s", status)
+	}
+}
+
+func (r undoRun) removeApprovedColumn() {
+	r.edit("on_new: hold, approved: {public.orders: [id, state]}")
+	r.restoreLastNight()
+	r.edit("on_new: hold, approved: {public.orders: [id]}")
+	r.awaitDropped()
+}
+
+// refuseWrites makes the target read-only. None of its tables may be shown as streaming then.
+func (r undoRun) refuseWrites() {
+	copied := r.targets[0].sql
+	setReadOnly := func(mode string) {
+		execute(r.t, copied.db, "ALTER DATABASE "+copied.name+" SET default_transaction_read_only="+mode)
+	}
+	copied.db.SetMaxOpenConns(1) // this session stays writable
+	setReadOnly("on")
+	execute(r.t, copied.db, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "+
+		"WHERE usename = current_user AND pid <> pg_backend_pid()")
+	r.insert(201, 201, "paid")
+	r.await("a table that is not streaming", func() bool {
+		tables := r.parsedStatus().Tables
+		return len(tables) > 0 && tables[0].State != api.TableStreaming
+	})
+	setReadOnly("off")
+}
+
+func (r undoRun) requireKeptByKeys() {
+	r.t.Helper()
+	if status := string(r.status()); strings.Contains(status, "none of its rows") {
+		r.t.Fatalf("a target has kept all rows of a kind:\n%s", status)
+	}
+}
+
 // I10: each row that automatic work removes is saved, and an undo brings it back.
 func TestUndo(t *testing.T) {
 	testkit.Integration(t, "database servers")
@@ -184,6 +260,10 @@ func TestUndo(t *testing.T) {
 		"all-targets": {"mysql", all, undoRun.undoAndGoOn},
 		"reused-keys": {"postgres", all, undoRun.reuseKeys},
 		"mask":        {"postgres", all, undoRun.maskSavedRows},
+		"keep-join":   {"postgres", all, undoRun.keepBehindJoin},
+		"two-sources": {"postgres", all[:1], undoRun.addSecondSource},
+		"approved":    {"postgres", all[:1], undoRun.removeApprovedColumn},
+		"read-only":   {"postgres", all[:1], undoRun.refuseWrites},
 		"off":         {"mariadb", all, undoRun.askWithoutSaving},
 	} {
 		t.Run(name, func(t *testing.T) { c.scenario(startUndo(t, c.source, c.targets...)) })

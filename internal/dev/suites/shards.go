@@ -235,8 +235,12 @@ var pipelineShards = []suite{
 		tests: selection{pipelinetest: "TestUndo"},
 	},
 	{
-		name: "restored-sources", subject: "true restores of SQL sources, behind steps and into each table target",
-		tests: selection{pipelinetest: "TestRestoredSources"},
+		name: "opaque-functions", subject: "comparisons, repairs and doubts behind functions that no comparison can run",
+		tests: selection{pipelinetest: "TestProofBehindOpaqueFunctions"},
+	},
+	{
+		name: "restored-sources", subject: "true restores of sources, behind steps and into each table target",
+		tests: selection{pipelinetest: "TestRestoredSources TestRestoredMongoDB"},
 	},
 	{
 		name: "empty-sources", subject: "sources that return empty, into each table target",

@@ -227,6 +227,9 @@ func TestFunctionVersions(t *testing.T) {
 	if !strings.Contains(said, "version 1") || !strings.Contains(said, "works in 2 of 2 tasks") {
 		t.Error(said)
 	}
+	if !strings.Contains(said, "stay in the targets") {
+		t.Errorf("the rollback does not mention the other version's rows: %s", said)
+	}
 	passed(ctx, t, c, topic, 2000)
 	if said = refusal(ctx, t, node, "function", "rollback", "stamp"); !strings.Contains(said, "to roll back to") {
 		t.Error(said)

@@ -1,0 +1,30 @@
+"""Functions that no comparison can run. The argument chooses one."""
+
+import secrets
+import sys
+
+from millrace import RowChange, on_change
+
+KIND = sys.argv[1]
+
+
+@on_change(name=KIND, state=KIND in ("count", "first"), deletes=KIND == "split", deterministic=KIND == "split")
+def handle(change: RowChange) -> RowChange | list[RowChange] | None:
+    if KIND == "mask":
+        change.row["mail"] = secrets.token_hex(4)
+        if change.row["state"] == "vip":
+            change.row["state"] = "hidden"
+    elif KIND == "filter" and change.row["id"] % 2 == 0:
+        return None
+    elif KIND == "count":
+        change.row["calls"] = (change.state.get() or 0) + 1
+        change.state.set(change.row["calls"])
+    elif KIND == "first":
+        if change.state.get() is not None:
+            return None
+        change.state.set(True)
+    elif KIND == "split":
+        other = change.copy()
+        other.table = "archive"
+        return [change, other]
+    return change
