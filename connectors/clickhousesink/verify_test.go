@@ -1,7 +1,9 @@
 package clickhousesink
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -16,6 +18,8 @@ import (
 	"github.com/millrace/millrace/connectors/sqlsink"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/verify"
+	"github.com/millrace/millrace/internal/verify/contract"
+	"github.com/millrace/millrace/internal/verify/erase"
 )
 
 // copyIn opens the kitchen's database as `millrace verify table` does. The server in process gets
@@ -180,7 +184,13 @@ func TestLateDeleteLeavesNewerRows(t *testing.T) {
 		})
 		_, err := c.Run(t.Context())
 		must(t, err)
-		must(t, c.DeleteExtra(t.Context()))
+		// The repair would then wait for the row that has returned.
+		deleted := errors.New("deleted")
+		err = c.Repair(t.Context(), func(context.Context, string) error { return nil },
+			func(ctx context.Context, d contract.Deletion) error { return cmp.Or(erase.Rows(ctx, d), deleted) }, false)
+		if !errors.Is(err, deleted) {
+			t.Fatal(err)
+		}
 		testkit.Eventually(t, time.Minute, "the mutation leaves only the newer row", func() error {
 			open := k.rows(t, "SELECT table FROM system.mutations WHERE database=currentDatabase() AND NOT is_done")
 			if left := k.rows(t, "SELECT id FROM late"); len(open) > 0 || fmt.Sprint(left) != "[right]" {

@@ -310,6 +310,10 @@ func deliveryCase(r *eventRun) {
 	t.lack(1, 2)
 	r.expect("t", "val", "1", "2")
 	r.expectQuestion("lacks 2 of the 2 rows")
+	t.put(9, 9) // another row does not answer the question
+	t.event(connectors.TableDescribed)
+	r.expectQuestion("lacks 2 of the 2 rows")
+	t.remove(9)
 	t.put(2, 20) // the next delivery has one of them again
 	t.event(connectors.TableDescribed)
 	r.expectQuestion()

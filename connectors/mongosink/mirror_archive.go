@@ -127,7 +127,9 @@ func (m *mirror) saveMatching(ctx context.Context, from string, filter bson.D, t
 	}
 	stages := mongo.Pipeline{{{Key: "$match", Value: filter}}}
 	if to.KeysOnly && l != nil {
-		l.Columns = slices.DeleteFunc(l.Columns, func(c storedColumn) bool { return !l.inKey(c.Name) })
+		l.Columns = slices.DeleteFunc(l.Columns, func(c storedColumn) bool {
+			return !l.inKey(c.Name) && (!l.Documents || c.Name != docColumn) // a scan needs it to print the _id
+		})
 		fields := bson.D{{Key: idTextField, Value: 1}}
 		for _, part := range l.Key {
 			fields = append(fields, bson.E{Key: fieldOf(part.Column), Value: 1})

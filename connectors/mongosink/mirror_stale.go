@@ -52,7 +52,7 @@ func (m *mirror) exampleIDs(ctx context.Context, name string, filter bson.D) (ke
 	return keys, err
 }
 
-// forStale passes filters that select the stale documents together. Only needs one for each page of keys.
+// forStale passes filters that select the stale documents together. With rows.Only, each has a page of keys.
 func (m *mirror) forStale(ctx context.Context, rows follow.Stale, use func(filter bson.D) error) error {
 	if rows.Only == "" {
 		return use(staleFilter(rows))

@@ -44,7 +44,7 @@ func (t *task) HasKeys(ctx context.Context, _ string, keys follow.Keys, table st
 
 // SaveKeys implements follow.Archive.
 func (t *task) SaveKeys(ctx context.Context, from string, keys follow.Keys, to follow.Destination) error {
-	return t.saveMatching(ctx, from, object{"ids": object{"values": idsOf(keys)}}, follow.Stale{}, to.Table)
+	return t.saveMatching(ctx, from, object{"ids": object{"values": idsOf(keys)}}, follow.Stale{}, to)
 }
 
 // SaveAll implements follow.Archive.
@@ -52,10 +52,12 @@ func (t *task) SaveAll(ctx context.Context, from string, rows follow.Stale, to f
 	if t.v.Bool(keyIgnore) { // the sink only adds documents
 		return nil
 	}
-	return t.saveMatching(ctx, from, everything, rows, to.Table)
+	return t.saveMatching(ctx, from, everything, rows, to)
 }
 
-func (t *task) saveMatching(ctx context.Context, from string, query object, rows follow.Stale, to string) error {
+func (t *task) saveMatching(
+	ctx context.Context, from string, query object, rows follow.Stale, to follow.Destination,
+) error {
 	x, err := t.readIndex(ctx, from)
 	if err != nil || len(x.concrete) == 0 {
 		return err
@@ -63,7 +65,7 @@ func (t *task) saveMatching(ctx context.Context, from string, query object, rows
 	if err := t.checkWholeSource(ctx, x); err != nil {
 		return err
 	}
-	if err := t.ensureLike(ctx, x, to); err != nil {
+	if err := t.ensureLike(ctx, x, to.Table); err != nil {
 		return err
 	}
 	isNamed, err := t.selectIDs(ctx, rows)
@@ -75,7 +77,10 @@ func (t *task) saveMatching(ctx context.Context, from string, query object, rows
 			return nil, nil
 		}
 		doc, err := h.document()
-		return []*write{{place: place{to, h.ID}, doc: doc, creates: true}}, err
+		if err == nil && len(to.Key) > 0 {
+			doc.names = slices.DeleteFunc(doc.names, func(name string) bool { return !slices.Contains(to.Key, name) })
+		}
+		return []*write{{place: place{to.Table, h.ID}, doc: doc, creates: true}}, err
 	})
 }
 

@@ -85,7 +85,7 @@ func (t *task) SaveAll(ctx context.Context, from string, rows follow.Stale, to f
 	if err != nil {
 		return err
 	}
-	if !exists && rows.Only == "" {
+	if !exists && rows.Only == "" && !to.KeysOnly {
 		return t.CopyRows(ctx, from, to.Table, rows.Shard)
 	}
 	keys, err := t.readStaleKeys(ctx, rows)
@@ -144,6 +144,9 @@ func (t *task) addMissing(
 			if !missing[identity(row)] {
 				return nil
 			}
+			if to.KeysOnly {
+				row = src.withoutValues(row)
+			}
 			return insert(row)
 		})
 		if err == nil && dst.Pending() {
@@ -151,6 +154,17 @@ func (t *task) addMissing(
 		}
 		return failure(err)
 	})
+}
+
+// withoutValues returns a row with NULL in each optional column outside the key.
+func (tgt *target) withoutValues(row []record.Datum) []record.Datum {
+	key, row := tgt.identityNames(), slices.Clone(row)
+	for i, name := range tgt.columnNames() {
+		if !slices.Contains(key, name) && !tgt.Schema().Field(i).Required {
+			row[i] = record.Null()
+		}
+	}
+	return row
 }
 
 // DropEqual implements follow.Archive.

@@ -33,6 +33,8 @@ type Destination struct {
 	Table string
 	// KeysOnly means that the table needs no other columns than those of the key.
 	KeysOnly bool
+	// Key names them for a target without primary keys. If it is empty, such a target copies all columns.
+	Key []string
 }
 
 // Keys names rows of a copy. The same key may be there more than once.

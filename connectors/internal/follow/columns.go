@@ -125,6 +125,10 @@ func (e definer) renameColumns(ctx context.Context) error {
 			}
 		}
 		if err := saver(e).changeKept(ctx, func(kept string) error {
+			keys, err := e.f.target.Inspect(ctx, kept)
+			if err != nil || !slices.Contains(keys.Columns, m.From) {
+				return err
+			}
 			return e.f.target.RenameColumn(ctx, kept, m.From, m.To)
 		}); err != nil {
 			return err

@@ -53,7 +53,7 @@ func newSavedTables(f *Follower, archive Archive) *savedTables {
 func (f *Follower) keptName(table string) string { return f.rename(table, guard.KeptName) }
 
 func (f *Follower) keptKeys(table string) Destination {
-	return Destination{Table: f.keptName(table), KeysOnly: true}
+	return f.keysIn(f.keptName(table), table)
 }
 
 func (f *Follower) savedName(table, id string) string {
@@ -63,7 +63,15 @@ func (f *Follower) savedName(table, id string) string {
 // workKeys returns a table of keys that the gate needs for a while.
 func (f *Follower) workKeys(table, purpose string) Destination {
 	name := f.rename(table, func(name string) string { return guard.WorkName(name, purpose) })
-	return Destination{Table: name, KeysOnly: true}
+	return f.keysIn(name, table)
+}
+
+func (f *Follower) keysIn(name, copyName string) Destination {
+	to := Destination{Table: name, KeysOnly: true}
+	for _, s := range f.StatesOf(copyName) {
+		to.Key = append(to.Key, s.Layout.Key...)
+	}
+	return to
 }
 
 // rename changes the last part of a table's name.
