@@ -1,9 +1,11 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -12,108 +14,120 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
-// delivery is the part of an event that begins or judges a copy's list of deletes (deletelist.go).
+// delivery is the part of an event that judges the lists of deletes (deletelist.go).
 type delivery struct{ *event }
 
-// follow runs before the event changes the table, so that the list still fits.
-func (e delivery) follow(ctx context.Context) error {
-	c := &e.s.Continuity
-	c.Collects = false
-	if !saver(e).isActive() || !c.Lists && e.Shortfall == nil {
-		return nil
+// judgeLists runs before the event changes the table, which may give the listed rows other keys.
+func (e delivery) judgeLists(ctx context.Context) error {
+	s := e.s
+	s.Continuity.Collects = e.Shortfall != nil && saver(e).isActive() && e.f.Shape != tables.History
+	s.Guard.Listed, s.Guard.ListedIn = 0, ""
+	if len(s.Continuity.Lists) > 0 && s.Guard.Spared == 0 {
+		s.Guard.Examples = ""
 	}
-	if c.Lists {
-		if err := e.judge(ctx); err != nil {
-			return fmt.Errorf("cannot apply the deletes of a delivery to table %s: %w", e.s.Target, err)
+	for _, table := range slices.Sorted(maps.Keys(s.Continuity.Lists)) {
+		if err := e.judge(ctx, e.f.listsOf(s, table)); err != nil {
+			return fmt.Errorf("cannot apply the deletes of a delivery to table %s: %w", table, err)
 		}
 	}
-	if e.Shortfall == nil || !e.copy.HasRows || e.f.Shape == tables.History {
-		return nil
-	}
-	if !c.Lists { // an earlier connector may have left a list
-		if err := e.dropList(ctx); err != nil {
-			return err
-		}
-	}
-	c.Collects, c.Lists = true, true
+	e.listed = Guard{Listed: s.Guard.Listed, ListedIn: s.Guard.ListedIn}
 	return nil
 }
 
-// judge deletes the listed rows, unless they are too many.
-func (e delivery) judge(ctx context.Context) error {
-	s := e.s
-	listed, err := e.countListed(ctx)
-	if err != nil {
-		return err
-	}
-	if listed.Rows == 0 {
-		return e.dropList(ctx)
-	}
-	rows, err := guardian(e).countRows(ctx)
-	if err != nil {
-		return err
-	}
+// keepQuestion restores the question about a list, which the steps of a reload do not answer.
+func (e delivery) keepQuestion(context.Context) error {
+	e.s.Guard.Listed, e.s.Guard.ListedIn = e.listed.Listed, e.listed.ListedIn
+	return nil
+}
+
+// answer returns a user's decision about the listed rows, if the event has one.
+func (e delivery) answer() (removal connectors.Removal, isAnswer bool) {
 	removal, byUser := e.removal()
-	isAnswer := byUser && e.EndsHiddenReload
+	return removal, byUser && (e.Kind == connectors.TableReloadBegun || e.EndsHiddenReload)
+}
+
+// judge deletes the listed rows of a table, unless they are too many.
+func (e delivery) judge(ctx context.Context, lists keyLists) error {
+	s := e.s
+	listed, rows, err := e.countListed(ctx, lists)
+	if err != nil {
+		return err
+	}
+	asked := s.Continuity.Lists[lists.table]
+	rows = min(rows, cmp.Or(asked, rows)) // new rows do not answer a question
+	removal, isAnswer := e.answer()
+	e.Unswept = e.Unswept && !isAnswer
 	switch {
-	case isAnswer && removal == connectors.RemoveNone:
-		e.Unswept = false
-		return e.dropList(ctx)
-	case e.Shortfall != nil && e.keepsShape(): // further deletes follow
+	case listed.Rows == 0, isAnswer && removal == connectors.RemoveNone:
+		return e.dropLists(ctx, lists)
+	case s.Continuity.Collects && asked == 0 && e.keepsKeys(lists): // further deletes follow
 		return nil
-	case isAnswer || !guard.DeletesMuch(listed.Rows, rows-s.Guard.Spared):
-		if isRemoved, err := e.removeListed(ctx, isAnswer); isRemoved || err != nil {
-			e.Unswept = e.Unswept && !isAnswer
+	case isAnswer || !guard.DeletesMuch(listed.Rows, rows):
+		if isRemoved, err := e.removeListed(ctx, lists, isAnswer); isRemoved || err != nil {
 			return err
 		}
 	}
-	s.Guard.Had, s.Guard.Listed, s.Guard.Examples = rows, listed.Rows, printKeys(listed.Keys)
-	if e.keepsShape() {
-		return nil
+	s.Guard.Examples = cmp.Or(printKeys(listed.Keys), s.Guard.Examples)
+	if !e.keepsKeys(lists) { // only a reload can count these rows from now on
+		s.Guard.Had, s.Guard.Spared, s.Guard.Kept = rows, min(s.Guard.Spared+listed.Rows, rows), false
+		return e.dropLists(ctx, lists)
 	}
-	// Only a reload can count these rows from now on.
-	s.Guard.Spared, s.Guard.Kept = min(s.Guard.Spared+listed.Rows, rows), false
-	return e.dropList(ctx)
+	s.Continuity.Lists[lists.table] = rows
+	s.Guard.Listed, s.Guard.ListedIn = listed.Rows, lists.table
+	return nil
 }
 
-// keepsShape reports whether the listed keys name the same rows after the event.
-func (e delivery) keepsShape() bool {
+// keepsKeys reports whether the listed keys name the same rows after the event. Events do not change
+// the tables that a function creates.
+func (e delivery) keepsKeys(lists keyLists) bool {
 	s := e.s
 	hasOtherType := func(name string) bool { return columnOf(s.Layout, name).Type != columnOf(e.layout, name).Type }
 	hasSameKey := slices.Equal(s.Layout.Key, e.layout.Key) && !slices.ContainsFunc(s.Layout.Key, hasOtherType)
-	return e.Kind == connectors.TableDescribed && e.table == s.Target && hasSameKey
+	return lists.table != s.Target || e.Kind == connectors.TableDescribed && e.table == s.Target && hasSameKey
 }
 
-func (e delivery) listedRows() Stale {
-	return Stale{Shard: e.shard(), Only: e.f.listedKeys(e.s.Target).Table}
+func (e delivery) listedRows(lists keyLists) Stale {
+	return Stale{Shard: e.shard(), Only: lists.listed.Table}
 }
 
-// countListed takes the returned rows off the list, and counts the rest.
-func (e delivery) countListed(ctx context.Context) (Tally, error) {
-	g, table := e.f.gate, e.s.Target
-	listed, returned := e.f.listedKeys(table), e.f.returnedKeys(table)
-	hasList, err := g.archive.HasTable(ctx, listed.Table)
-	if !hasList || !e.copy.Exists || err != nil {
-		return Tally{}, err
+// countListed takes the returned rows off a list. It counts the rest, and the rows that the table has
+// without those of an earlier question.
+func (e delivery) countListed(ctx context.Context, lists keyLists) (listed Tally, rows int64, _ error) {
+	archive, target := e.f.gate.archive, e.f.target
+	hasList, err := archive.HasTable(ctx, lists.listed.Table)
+	if !hasList || err != nil {
+		return listed, 0, err
 	}
-	hasReturned, err := g.archive.HasTable(ctx, returned.Table)
+	if present, err := target.Inspect(ctx, lists.table); !present.Exists || err != nil {
+		return listed, 0, err
+	}
+	hasReturned, err := archive.HasTable(ctx, lists.returned.Table)
 	if hasReturned && err == nil {
-		err = g.archive.DropEqual(ctx, listed, returned.Table)
+		err = archive.DropEqual(ctx, lists.listed, lists.returned.Table)
 	}
 	if hasReturned && err == nil {
-		err = e.f.target.DropTable(ctx, returned.Table)
+		err = target.DropTable(ctx, lists.returned.Table)
 	}
 	if err != nil {
-		return Tally{}, err
+		return listed, 0, err
 	}
-	return e.f.target.Count(ctx, table, e.listedRows(), guardian(e).keyColumns())
+	all, err := target.Count(ctx, lists.table, Stale{Shard: e.shard()}, nil)
+	if err != nil {
+		return listed, 0, err
+	}
+	var key []string
+	if lists.table == e.s.Target {
+		key, all.Rows = guardian(e).keyColumns(), all.Rows-e.s.Guard.Spared
+	}
+	listed, err = target.Count(ctx, lists.table, e.listedRows(lists), key)
+	return listed, max(all.Rows, listed.Rows), err
 }
 
 // removeListed saves and deletes the listed rows. The deletes of one day share their saved table.
-func (e delivery) removeListed(ctx context.Context, isConfirmed bool) (isRemoved bool, _ error) {
-	g, s, rows := e.f.gate, e.s, e.listedRows()
-	of := savedFor{s.Target, s.Name, guard.DeliveryIncident(time.UnixMilli(e.timeMS()))}
-	err := g.saved.add(ctx, of, func(to Destination) error { return g.archive.SaveAll(ctx, s.Target, rows, to) })
+func (e delivery) removeListed(ctx context.Context, lists keyLists, isConfirmed bool) (isRemoved bool, _ error) {
+	g, rows := e.f.gate, e.listedRows(lists)
+	of := savedFor{lists.table, e.s.Name, guard.DeliveryIncident(time.UnixMilli(e.timeMS()))}
+	err := g.saved.add(ctx, of, func(to Destination) error { return g.archive.SaveAll(ctx, lists.table, rows, to) })
 	_, isUnsaved := errors.AsType[unsavedError](err)
 	if isUnsaved && !isConfirmed {
 		return false, nil
@@ -121,24 +135,19 @@ func (e delivery) removeListed(ctx context.Context, isConfirmed bool) (isRemoved
 	if err != nil && !isUnsaved {
 		return false, err
 	}
-	rows.TimeUS = e.stale(s, 0).TimeUS
-	if err := e.change(ctx, "delete rows of table "+s.Target, func() error {
-		return e.f.target.Sweep(ctx, s.Target, rows)
+	rows.TimeUS = e.stale(e.s, 0).TimeUS
+	if err := e.change(ctx, "delete rows of table "+lists.table, func() error {
+		return e.f.target.Sweep(ctx, lists.table, rows)
 	}); err != nil {
 		return false, err
 	}
-	return true, e.dropList(ctx)
+	return true, e.dropLists(ctx, lists)
 }
 
-// dropList ends the state's part in the list. Other shards may still need the tables.
-func (e delivery) dropList(ctx context.Context) error {
-	s := e.s
-	if s.Guard.Listed > 0 && s.Guard.Spared == 0 {
-		s.Guard = Guard{Unsaved: s.Guard.Unsaved, Kept: s.Guard.Kept}
+func (e delivery) dropLists(ctx context.Context, lists keyLists) error {
+	err := e.f.gate.dropIfExists(ctx, lists.listed.Table, lists.returned.Table)
+	if err == nil {
+		delete(e.s.Continuity.Lists, lists.table)
 	}
-	s.Guard.Listed, s.Continuity.Lists = 0, false
-	if slices.ContainsFunc(e.f.StatesOf(s.Target), func(o *State) bool { return o.Continuity.Lists }) {
-		return nil
-	}
-	return e.f.gate.dropIfExists(ctx, e.f.listedKeys(s.Target).Table, e.f.returnedKeys(s.Target).Table)
+	return err
 }

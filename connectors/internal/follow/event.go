@@ -31,6 +31,8 @@ type event struct {
 	saved map[string]bool
 	// kept is the result of saver.keptTable at the end of a reload.
 	kept string
+	// listed has the question about a list of deletes.
+	listed Guard
 	// hasStaleRows means that the end of a limited reload has counted rows that it will remove.
 	hasStaleRows bool
 }
@@ -76,13 +78,13 @@ func (e *event) skip(ctx context.Context) (*connectors.Finding, error) {
 }
 
 func (e *event) apply(ctx context.Context) error {
-	steps := []step{e.begin, delivery{e}.follow, guardian{e}.dropTable}
+	steps := []step{e.begin, delivery{e}.judgeLists, guardian{e}.dropTable}
 	if e.Kind != connectors.TableDropped {
 		reloads := reloader{e}
 		steps = []step{
-			e.locate, e.begin, delivery{e}.follow, placer{e}.place, saver{e}.begin, e.define, placer{e}.moveRows,
-			sharder{e}.retireDropped, guardian{e}.update, reloads.beginWithSide, reloads.end, saver{e}.noteUnswept,
-			saver{e}.end, e.findOwner, e.noteTypes,
+			e.locate, e.begin, delivery{e}.judgeLists, placer{e}.place, saver{e}.begin, e.define, placer{e}.moveRows,
+			sharder{e}.retireDropped, guardian{e}.update, reloads.beginWithSide, reloads.end, delivery{e}.keepQuestion,
+			saver{e}.noteUnswept, saver{e}.end, e.findOwner, e.noteTypes,
 		}
 	}
 	if err := runSteps(ctx, steps...); err != nil {

@@ -30,10 +30,11 @@ type Continuity struct {
 	Covered string `json:"covered,omitempty"`
 	// Withholds means that the running reload cannot save rows, and so only adds rows.
 	Withholds bool `json:"withholds,omitempty"`
-	// Collects means that the deletes up to the table's next event are those of a delivery. Lists means
-	// that the copy may have a list of such deletes.
+	// Collects means that the deletes up to the table's next event are those of a delivery.
 	Collects bool `json:"collects,omitempty"`
-	Lists    bool `json:"lists,omitempty"`
+	// Lists has the tables with a list of such deletes: the copy, and those that a function makes of its
+	// rows. The value is the table's size at the beginning of its question, or 0.
+	Lists map[string]int64 `json:"lists,omitempty"`
 }
 
 // gate admits the rows for the copies of a pipeline, and saves those that they would replace (I10).
@@ -41,9 +42,10 @@ type gate struct {
 	f       *Follower
 	archive Archive
 	saved   *savedTables
-	// hasBreak and hasList cache whether any state has a break or a list of deletes. They are nil after a
-	// change of the states.
-	hasBreak, hasList *bool
+	// hasBreak caches whether any state has a break, and listing the states with lists of deletes. Both
+	// are nil after a change of the states.
+	hasBreak *bool
+	listing  []*State
 	// hasKept caches whether a copy has a table of kept rows.
 	hasKept map[string]bool
 }
@@ -60,7 +62,7 @@ func newGate(f *Follower) *gate {
 // forget discards all that the gate has derived from the states. g may be nil.
 func (g *gate) forget() {
 	if g != nil {
-		g.hasBreak, g.hasList = nil, nil
+		g.hasBreak, g.listing = nil, nil
 		clear(g.hasKept)
 	}
 }

@@ -19,8 +19,9 @@ type Guard struct {
 	Had int64 `json:"had,omitempty"`
 	// Spared is the number of rows that the last reload has not found, and has not removed.
 	Spared int64 `json:"spared,omitempty"`
-	// Listed is the number of rows that deliveries lack, and whose deletes wait in the copy's list.
-	Listed int64 `json:"listed,omitempty"`
+	// Listed is the number of rows that deliveries lack in the table ListedIn. Their deletes wait in a list.
+	Listed   int64  `json:"listed,omitempty"`
+	ListedIn string `json:"listed_in,omitempty"`
 	// Examples lists some of their keys.
 	Examples string `json:"examples,omitempty"`
 	// Kept means that a user has chosen to keep these rows.
@@ -71,7 +72,7 @@ func (e guardian) update(ctx context.Context) error {
 	if e.takesAnswerWithoutReload() {
 		return nil
 	}
-	if !e.isGuarded(s) && !s.Continuity.Lists || !e.copy.HasRows {
+	if !e.isGuarded(s) || !e.copy.HasRows {
 		s.Guard = Guard{}
 		return nil
 	}
@@ -277,7 +278,7 @@ func (s *State) Question() []connectors.Finding {
 		s.Name, g.Spared, max(g.Had, g.Spared), s.Target)
 	if g.Listed > 0 {
 		message = fmt.Sprintf("A delivery of table %s lacks %d of the %d rows of its copy %s",
-			s.Name, g.Listed, g.Had, s.Target)
+			s.Name, g.Listed, s.Continuity.Lists[g.ListedIn], g.ListedIn)
 	}
 	if g.Unsaved != "" {
 		message = fmt.Sprintf("Millrace must replace rows or values of table %s in its copy %s, and cannot save them "+

@@ -127,7 +127,8 @@ func (s *simulation) editCopy() {
 		s.note("%s gets customer %d", t.name, key)
 		t.db.Tables[simCustomers].write(row, false)
 		// A user has ordered a reload without a limit, and so the removal of all rows that it lacks.
-		if state := t.follower.StatesOf(simCustomers)[0]; !state.Loading() || state.Guard != (Guard{}) {
+		isOrdered := func(state *State) bool { return state.Loading() && state.Guard == (Guard{}) }
+		if !slices.ContainsFunc(t.follower.StatesOf(simCustomers), isOrdered) {
 			t.oracle.owed = append(t.oracle.owed, owedRow{simCustomers, row})
 		}
 		t.oracle.unnoticed[rowID{simCustomers, key}] = true

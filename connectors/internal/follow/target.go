@@ -119,6 +119,6 @@ type Stale struct {
 	TimeUS int64
 	// Except names a table of an Archive whose keys are not stale, unless it is empty.
 	Except string
-	// Only names such a table that has the keys of all stale rows, unless it is empty.
+	// If the field Only names such a table, no other keys than its own are stale.
 	Only string
 }

@@ -344,6 +344,39 @@ func runShortDeliveries(t *testing.T, sharedSteps string) {
 	}
 }
 
+// A function makes 30 days of each store in a second table, which gets no events.
+func TestCreatedTableOfDeliveryAsks(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	n, dir, target := startNode(t), t.TempDir(), postgresDatabase(t, "")
+	deliver := func(stores int) {
+		lines := "id\n"
+		for id := range stores {
+			lines += fmt.Sprintln(id + 1)
+		}
+		check(t, os.WriteFile(dir+"/next", []byte(lines), 0o600))
+		check(t, os.Rename(dir+"/next", dir+"/t.csv"))
+	}
+	n.deployOpaque("days")
+	deliver(12)
+	n.apply(fmt.Sprintf(`{pipeline: p, steps: [{function: days}], targets: [{url: %q}],
+		sources: [{url: "file://%s/*.csv?file.minimum.age.ms=100", table: t, key: [id], complete: all}]}`,
+		target.url(), dir))
+	n.wait("p")
+	for _, end := range []func(){
+		func() { deliver(12) },
+		func() { output(t, n.pipeline("confirm", "p")) },
+	} {
+		deliver(2)
+		n.awaitStatus("p", "pipeline confirm p")
+		n.awaitStatus("p", "lacks 300 of the 360 rows of its copy days")
+		target.expect(t, "SELECT count(*) FROM days", "360")
+		end()
+		n.wait("p")
+	}
+	target.expect(t, "SELECT count(*) FROM days", "60")
+}
+
 // The last 30 of 200 rows are all that a function keeps, and most groups of a sum.
 func TestCopiesBehindFunctionsAndSumsAsk(t *testing.T) {
 	testkit.Integration(t, "database servers")

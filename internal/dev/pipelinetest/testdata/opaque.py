@@ -1,4 +1,4 @@
-"""Functions that no comparison can run. The argument chooses one."""
+"""Functions whose results are hard to check. The argument chooses one."""
 
 import secrets
 import sys
@@ -6,9 +6,10 @@ import sys
 from millrace import RowChange, on_change
 
 KIND = sys.argv[1]
+CREATES = KIND in ("split", "days")
 
 
-@on_change(name=KIND, state=KIND in ("count", "first"), deletes=KIND == "split", deterministic=KIND == "split")
+@on_change(name=KIND, state=KIND in ("count", "first"), deletes=CREATES, deterministic=CREATES)
 def handle(change: RowChange) -> RowChange | list[RowChange] | None:
     if KIND == "mask":
         change.row["mail"] = secrets.token_hex(4)
@@ -27,4 +28,9 @@ def handle(change: RowChange) -> RowChange | list[RowChange] | None:
         other = change.copy()
         other.table = "archive"
         return [change, other]
+    elif KIND == "days":
+        days = [change.copy() for _ in range(30)]
+        for number, day in enumerate(days):
+            day.table, day.row["id"] = "days", 100 * change.row["id"] + number
+        return [change, *days]
     return change
