@@ -204,7 +204,7 @@ func (r undoRun) addSecondSource() {
 	execute(r.t, other.db, "CREATE TABLE orders (id int PRIMARY KEY, state varchar(9))")
 	execute(r.t, other.db, "CREATE TABLE orders__saved_0123abcd (id int PRIMARY KEY)")
 	r.apply(fmt.Sprintf("{pipeline: copy, sources: [{name: source, url: %q}, {name: other, url: %q}], "+
-		"targets: [{name: postgres, url: %q}]}", r.source.url(), other.url(), r.targets[0].url))
+		"shard_column: _shard, targets: [{name: postgres, url: %q}]}", r.source.url(), other.url(), r.targets[0].url))
 	r.awaitCaughtUpOrQuestions()
 	r.await("the kept orders", func() bool {
 		return len(ordersIn(r.targets[0], append(r.savedTablesOf(r.targets[0]), "orders")...)) == 200
@@ -223,14 +223,12 @@ func (r undoRun) removeApprovedColumn() {
 
 // refuseWrites makes the target read-only. None of its tables may be shown as streaming then.
 func (r undoRun) refuseWrites() {
-	copied := r.targets[0].sql
+	admin, name := open(r.t, "pgx", testkit.PostgreSQL(r.t).URL), r.targets[0].sql.name
 	setReadOnly := func(mode string) {
-		execute(r.t, copied.db, "ALTER DATABASE "+copied.name+" SET default_transaction_read_only="+mode)
+		execute(r.t, admin, "ALTER DATABASE "+name+" SET default_transaction_read_only="+mode)
+		execute(r.t, admin, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname='"+name+"'")
 	}
-	copied.db.SetMaxOpenConns(1) // this session stays writable
 	setReadOnly("on")
-	execute(r.t, copied.db, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity "+
-		"WHERE usename = current_user AND pid <> pg_backend_pid()")
 	r.insert(201, 201, "paid")
 	r.await("a table that is not streaming", func() bool {
 		tables := r.parsedStatus().Tables

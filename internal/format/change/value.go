@@ -163,7 +163,12 @@ func ParseDatum(c *record.Column, text []byte) (_ record.Datum, ok bool) {
 	if truth, err := strconv.ParseBool(string(text)); f.Type == Boolean && err == nil {
 		f.Value = strconv.AppendBool(nil, truth)
 	}
-	if whole, fraction, _ := strings.Cut(string(text), "."); (f.Type == Time || f.Type == DateTime) && c.Scale > 0 {
+	if f.Type == Date { // a comparison has dates as times
+		f.Value = bytes.Replace(text, []byte(" 00:00:00"), nil, 1)
+	}
+	// MySQL prints all digits of a fraction, and PostgreSQL none of its last zeros.
+	isPadded := (f.Type == Time || f.Type == DateTime) && c.Scale > 0 && !strings.HasSuffix(c.Type, "time zone")
+	if whole, fraction, _ := strings.Cut(string(text), "."); isPadded {
 		f.Value = []byte(whole + "." + fraction + strings.Repeat("0", max(0, c.Scale-len(fraction))))
 	}
 	return datumOf(c, f)
