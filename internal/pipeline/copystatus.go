@@ -71,8 +71,7 @@ var questions = map[control.Question]struct{ why, check string }{
 		"Confirm to load the table again through its steps, or keep the copy as it is.",
 	},
 	control.Unreloadable: {
-		"No comparison can tell whether the copy is right, and a reload does not help, because a function with state " +
-			"may drop the rows that it has seen.",
+		"A function with state may drop the rows that it has seen, so no reload is sure to correct the copy.",
 		"Correct the copy yourself, or delete the pipeline and create it again with on_existing: replace, which " +
 			"discards the function's state.",
 	},
@@ -134,9 +133,6 @@ func problemOfCopy(pipeline string, id control.ID, c control.Copy) (p health.Pro
 		p.Message += " Only a reload can repair that, and it would change rows that a user has kept."
 		p.Fix = "To give up the kept rows in all targets, also those of a table that it sums, run " +
 			shell.Command("millrace pipeline table reload", pipeline, id.Table)
-	case c.Unrepaired && c.Question == control.Unreloadable:
-		p.Message += " A repair has not made it equal, because a function with state may drop the rows that it has seen."
-		p.Fix = "Run " + verify + " to see the rows. " + questions[c.Question].check
 	case c.Unrepaired:
 		p.Message += " A repair has not made it equal."
 		p.Fix = "Run " + verify + " to see the rows. Stop whatever else changes them in the copy, and add --repair."

@@ -21,16 +21,21 @@ func startEffects(t *testing.T, functions ...string) effectsRun {
 	r := effectsRun{tableRun{node: startNode(t), source: postgresDatabase(t, "REPLICATION")}, map[string]*database{}}
 	r.write("CREATE TABLE orders (id int PRIMARY KEY, state text, mail text)",
 		"INSERT INTO orders SELECT generate_series(1, 200), 'paid', 'a@example.com'")
-	here, err := filepath.Abs(".")
-	check(t, err)
 	for _, name := range functions {
-		output(t, r.node.command("function", "deploy", name, "--start-timeout", "2m",
-			"--command", testkit.PythonWith(t, "grpc")+" -B "+here+"/testdata/opaque.py "+name,
-			"--env", "PYTHONPATH="+here+"/../../../sdk/python/src"))
+		r.deployOpaque(name)
 		r.copies[name] = postgresDatabase(t, "")
 	}
 	r.applyWith("")
 	return r
+}
+
+// deployOpaque deploys one of the functions of testdata/opaque.py under its name.
+func (n node) deployOpaque(name string) {
+	here, err := filepath.Abs(".")
+	check(n.t, err)
+	output(n.t, n.command("function", "deploy", name, "--start-timeout", "2m",
+		"--command", testkit.PythonWith(n.t, "grpc")+" -B "+here+"/testdata/opaque.py "+name,
+		"--env", "PYTHONPATH="+here+"/../../../sdk/python/src"))
 }
 
 // applyWith takes further keys of each target.

@@ -96,7 +96,7 @@ func (l *EffectLog) Restore(notes map[string]json.RawMessage) {
 	}
 }
 
-// Save is as Returned.Save.
+// Save passes the changed effects to store, if there are any. Results must not be written before it has succeeded.
 func (l *EffectLog) Save(store func([]EffectNote) error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,7 +119,7 @@ func (l *EffectLog) Save(store func([]EffectNote) error) error {
 	return nil
 }
 
-// of needs the lock. Beyond the limit, it returns an effect that nobody stores, so that table is never Whole.
+// of returns a table's effect, under the lock. Beyond the limit, nobody stores it, so it is never Whole.
 func (l *EffectLog) of(schema, table string) *loggedEffect {
 	id := EffectID{l.function, schema, table}
 	e := l.tables[id]
@@ -132,14 +132,14 @@ func (l *EffectLog) of(schema, table string) *loggedEffect {
 	return e
 }
 
-// set needs the lock.
+// set raises a flag of an effect, under the lock.
 func (l *EffectLog) set(e *loggedEffect, flag *bool) {
 	if !*flag {
 		*flag, e.isSaved, l.unsaved = true, false, true
 	}
 }
 
-// NoteLoad notes the end of a table's load. A load for only some sinks may have passed the function by.
+// NoteLoad notes the end of a table's load. The function may not have got the rows of a load for other sinks.
 func (l *EffectLog) NoteLoad(sample *Change, forAll bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -199,7 +199,7 @@ func (l *EffectLog) Note(call Call) {
 	}
 }
 
-// noteColumns needs the lock.
+// noteColumns adds the columns in which a result differs from its row, under the lock.
 func (l *EffectLog) noteColumns(e *loggedEffect, in, out Row) {
 	add := func(name string) {
 		if slices.Contains(e.Columns, name) {

@@ -87,8 +87,7 @@ const (
 	KeptBefore Question = "kept-before"
 	// Unproven means that no comparison can end the copy's Doubts.
 	Unproven Question = "unproven"
-	// Unreloadable is Unproven behind a function with state, where a reload does not help either.
-	// A Differing copy behind such a function has it too.
+	// Unreloadable means that a doubt or difference has outlasted a reload behind a function with state.
 	Unreloadable Question = "unreloadable"
 	// Unsaved means that a repair would delete rows without saving them.
 	Unsaved Question = "unsaved"
@@ -106,7 +105,8 @@ type Copy struct {
 	Kept  Kept  `json:"kept,omitzero"`
 	// Doubts outlast each Recovery that has proved nothing.
 	Doubts Doubts `json:"doubts,omitzero"`
-	// LacksChange means that a user has skipped a change since the copy was last loaded or completely equal.
+	// LacksChange means that a user has skipped a change or accepted a difference, since the copy was last
+	// loaded or completely equal.
 	LacksChange bool `json:"lacks_change,omitempty"`
 	// NewSource means that the copy has not been equal since it got another source connector.
 	NewSource bool `json:"new_source,omitempty"`

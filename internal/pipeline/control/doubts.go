@@ -2,8 +2,9 @@ package control
 
 import "time"
 
-// Doubts are the open reasons to think that a copy is wrong. Only a complete comparison, a finished
-// reload or a user's answer ends them. Later releases read their JSON: only add fields.
+// Doubts are the open reasons to think that a copy is wrong. Only a comparison that covers a doubt,
+// a finished reload or a user's answer ends it.
+// Later releases read their JSON: only add fields.
 type Doubts struct {
 	// Skipped means that a user has discarded a change on its way to the copy.
 	Skipped bool `json:"skipped,omitempty"`
@@ -13,7 +14,7 @@ type Doubts struct {
 	Unswept bool `json:"unswept,omitempty"`
 	// Examined means that a comparison has followed the latest doubt, and has left it open.
 	Examined bool `json:"examined,omitempty"`
-	// DuringReload means that the rows have gone after the open reload was ordered. It may have written them.
+	// DuringReload means that the rows have gone after the open reload was ordered, so it may not bring them back.
 	DuringReload bool `json:"during_reload,omitempty"`
 	// Reloaded means that a reload has followed, whose rows a function with state may have dropped.
 	Reloaded bool `json:"reloaded,omitempty"`
@@ -28,13 +29,12 @@ func (d Doubts) after(o Outcome) Doubts {
 	if o.Verdict == Busy || o.Verdict == Failed || o.Verdict == RepairFailed {
 		return d
 	}
-	isEqual := o.Verdict == Equal && !o.Excused.Exists()
-	if o.Verdict == Dropped || isEqual && !o.Narrowed && (o.Complete || d.Reloaded) {
+	if o.Verdict == Dropped || o.Verdict == Equal && o.Complete && !o.Narrowed {
 		return Doubts{}
 	}
 	hasAllKeys := o.Verdict == Equal || o.Verdict == Unknown && o.Found.Total() > 0 && !o.Found.Truncated
 	d.RowsGone = d.RowsGone && (!hasAllKeys || o.Found.Missing+o.Excused.Missing > 0)
-	d.Unswept = d.Unswept && (!hasAllKeys || o.Found.Extra > 0)
+	d.Unswept = d.Unswept && (!hasAllKeys || o.Found.Extra+o.Excused.Extra > 0)
 	if !d.Any() {
 		return Doubts{}
 	}

@@ -88,9 +88,14 @@ func TestDoubtsBehindFunctions(t *testing.T) {
 		"reload is dropped":     {[]act{stateful, rowsGone, lacks(1000, 0), served, lacks(1000, 0)}, asks},
 		"reload passes":         {[]act{stateful, rowsGone, lacks(1000, 0), served, partlyEqual}, "streaming"},
 		"reload without effect": {
-			[]act{stateful, due, finds(9, 0, 0), both(finds(9, 0, 0), afterRepair), served, unknown}, "differing",
+			[]act{stateful, due, finds(9, 0, 0), both(finds(9, 0, 0), afterRepair), served, unknown}, asks,
 		},
-		"keys before reload": {[]act{stateful, lostLog, finds(0, 3, 0)}, "repairing repair"},
+		"difference accepted": {
+			[]act{stateful, due, finds(9, 0, 0), both(finds(9, 0, 0), afterRepair), served, finds(9, 0, 0), user(Keep)},
+			"streaming",
+		},
+		"skip outlasts reload": {[]act{stateful, user(Skip), unknown, user(Confirm), unknown, served, partlyEqual}, asks},
+		"keys before reload":   {[]act{stateful, lostLog, finds(0, 3, 0)}, "repairing repair"},
 	})
 }
 

@@ -217,6 +217,11 @@ func (j judge) treatUncompared() {
 
 func (j judge) treatDifference() {
 	c, found := &j.c, j.outcome.Found
+	if c.Unrepaired && c.Question == Unreloadable { // each further attempt would change the function's state
+		c.Found = found
+		j.ask(Unreloadable)
+		return
+	}
 	if c.Unrepaired && found.Total() > c.LastRepair && !j.now.Before(c.Backoff.Until) {
 		c.Recovery = Recovery{} // further rows differ, and a repair may help these
 	}
@@ -310,7 +315,7 @@ func (j judge) question(hadNoEffect bool) Question {
 		return NewFunction
 	case c.Found.Changed > 0 && !isOrdinary && guard.Exceeds(rows.Changed+rows.Extra, copyRows):
 		return OverwritesMuch
-	case c.FailedRepairs > 0 && j.hasSavedMuch(c.Found.Extra+c.Found.Changed): // they have written some rows
+	case c.FailedRepairs > 0 && c.Answer == "" && j.hasSavedMuch(c.Found.Extra+c.Found.Changed):
 		return OverwritesMuch
 	case c.Found.Direct && !j.policy.Saves:
 		return Unsaved
@@ -346,10 +351,10 @@ func (j judge) reload() {
 func (j judge) giveUp() {
 	c := &j.c
 	c.Recovery = Recovery{Cause: Differs, Found: c.Found, LastRepair: c.Found.Total(), Unrepaired: true}
-	if j.policy.HidesReloads {
-		c.Question = Unreloadable
-	}
 	c.Retry = Backoff{Until: j.now.Add(recheckEvery), Pause: recheckEvery}
 	c.Hindered = c.Kept.Changed || j.facts.GroupKept.Extra || j.facts.GroupKept.Changed
 	c.Phase, c.Backoff = Differing, c.Backoff.next(j.now)
+	if j.policy.HidesReloads {
+		j.ask(Unreloadable)
+	}
 }

@@ -73,7 +73,8 @@ func (o *Outbox) Due(p *Pipeline, source string, now time.Time) (m Message, isDu
 		}
 		isBehind := func(s Stream) bool { return !Barrier{Token: next.gapToken}.Check([]Stream{s}, nil).Passed() }
 		needsToken = needsToken || slices.ContainsFunc(inGap, func(s Stream) bool { return s.Running && isBehind(s) })
-		isOpen := func(id ID, c Copy) bool { return id.Source == source && c.InGap() }
+		// While the gap is open, the sinks save the stale rows that the log replaces.
+		isOpen := func(id ID, c Copy) bool { return id.Source == source && (c.InGap() || c.Doubts.Unswept) }
 		if !slices.ContainsFunc(inGap, isBehind) && len(p.Select(isOpen)) == 0 {
 			m.CloseGap, next.closed = next.gap, next.gap
 		}

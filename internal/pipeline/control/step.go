@@ -243,7 +243,7 @@ func (s *step) followRequest() {
 		c.NeedsReload = c.NeedsReload || c.Question == Unproven
 		s.answer(Confirm)
 	case request == Keep && c.Phase == NeedsConfirmation && (c.Question == Unproven || c.Question == Unreloadable):
-		c.Doubts = Doubts{}
+		c.Doubts, c.LacksChange = Doubts{}, c.LacksChange || c.Found.Exists()
 		s.settle()
 	case request == Keep && c.Phase == NeedsConfirmation && s.canKeepKeys():
 		c.Doubts = Doubts{}

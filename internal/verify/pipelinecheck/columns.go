@@ -57,7 +57,7 @@ func (s *session) planColumns(ctx context.Context, p *pair, table string) column
 	}
 	plan.doubt = cmp.Or(limits.Doubt, plan.doubt)
 	if plan.doubt == "" && limits.Function != "" {
-		plan.doubt = s.doubtEffect(p, limits)
+		plan.doubt = s.doubtEffect(p, table, limits)
 	}
 	if plan.doubt == "" {
 		plan.drops = limits.Effect
@@ -67,14 +67,16 @@ func (s *session) planColumns(ctx context.Context, p *pair, table string) column
 
 // doubtEffect says why the known effect of a skipped function does not explain all that the copy may
 // lack, or returns "". A repair of a row on which the function has failed would only fail again.
-func (s *session) doubtEffect(p *pair, limits derive.Limits) string {
+func (s *session) doubtEffect(p *pair, table string, limits derive.Limits) string {
 	tolerates := func(m pipeline.Member) bool { return strings.EqualFold(m.Config[config.ErrorsTolerance], "all") }
 	switch state, _ := s.control(p.id); {
+	case table != p.id.table: // the effect on a created table is noted under its own name
+		return limits.Function + " is not deterministic"
 	case state.LacksChange:
-		return limits.Function + " is not deterministic, and a user has skipped a change"
+		return limits.Function + " is not deterministic, and a user has skipped or accepted a change"
 	case slices.ContainsFunc(s.pipeline.Path(p.source.Part, p.sink.Part), tolerates):
 		return limits.Function + " is not deterministic, and its errors are tolerated"
-	case s.strict && limits.Effect.Drops():
+	case s.strict && limits.Effect.Drops(), len(p.Key()) == 0 && limits.Effect.DropsUpdates:
 		return limits.Function + " is not deterministic, and drops changes"
 	}
 	return ""

@@ -293,8 +293,12 @@ func (a *attempt) excuse(r *verify.Report, plan columnPlan) {
 	if plan.drops.DropsRows {
 		rows.Missing = r.KeptMissing
 	}
+	extra, changed := r.KeptByKind()
+	if plan.drops.DropsDeletes {
+		rows.Extra = extra
+	}
 	if plan.drops.DropsUpdates {
-		_, rows.Changed = r.KeptByKind()
+		rows.Changed = changed
 	}
 	if rows.Total() == 0 {
 		return
@@ -302,8 +306,8 @@ func (a *attempt) excuse(r *verify.Report, plan columnPlan) {
 	a.excused, a.KeptRows = control.Difference{Counts: rows, CopyRows: r.CopyRows()}, a.KeptRows-rows.Total()
 	if a.Result == api.ProofEqual {
 		a.Result, a.EqualUnixMS = api.ProofPartial, 0
-		a.Reason = fmt.Sprintf("%s drops changes, which may explain %d missing and %d changed rows; the rest is equal",
-			plan.limits.Function, rows.Missing, rows.Changed)
+		a.Reason = fmt.Sprintf("%s drops changes, which may explain %d missing, %d extra and %d changed rows; the rest is equal",
+			plan.limits.Function, rows.Missing, rows.Extra, rows.Changed)
 	}
 }
 

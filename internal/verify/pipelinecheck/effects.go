@@ -16,7 +16,7 @@ import (
 const effectsAge = 10 * time.Minute
 
 // EffectCache has the effects of functions that connectors have noted. The jobs of a node share it.
-// Effects only grow, so an outdated entry can show too many differences, but hides none.
+// A connector's effects only grow, so a comparison needs newer ones only when it finds a difference.
 type EffectCache struct {
 	mu      sync.Mutex // guards: entries
 	entries map[string]effectEntry

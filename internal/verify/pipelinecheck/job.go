@@ -203,6 +203,10 @@ func (r *jobRun) keepRound(ctx context.Context, task control.Task, found result)
 	if err := r.keepRows(ctx, found); err != nil {
 		r.cluster.Log.Warn("cannot keep rows by their keys", "connector", found.Sink, "table", found.Table,
 			"err", r.explain(err))
+		if task.FailedRepairs == 0 { // the sink may only be restarting
+			task, follows := r.job.Report(task, control.Outcome{Verdict: control.RepairFailed})
+			return found, task, follows
+		}
 	}
 	r.repaired = found.report
 	next := r.count(ctx, found.pair, marksNeeded)
