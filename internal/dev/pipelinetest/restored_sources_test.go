@@ -20,6 +20,8 @@ var restoreSteps = []struct{ name, text string }{
 	{"direct", ""},
 	{"mapping", `{mapping: 'row.with({"tag": "x"})', tables: [orders]}`},
 	{"join", "{join: {table: orders, with: {u: {table: users, on: id=id, columns: [name]}}}}"},
+	{"sum", "{sum: {table: orders, by: [state]}}"},
+	{"function", "{function: paid, tables: [orders]}"},
 }
 
 // restoreIncident is the restore of a source's disk. Orders up to the key last were placed after the backup.
@@ -47,9 +49,9 @@ var restoreIncidents = []restoreIncident{
 func TestRestoredSources(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	for i, source := range []string{"postgres", "mysql", "mariadb"} {
+	for i, step := range restoreSteps {
 		for j, incident := range restoreIncidents {
-			step := restoreSteps[(i+j)%len(restoreSteps)]
+			source := []string{"postgres", "mysql", "mariadb"}[(i+j)%3]
 			t.Run(source+"/"+step.name+"/"+incident.name, func(t *testing.T) { runRestore(t, source, step.text, incident) })
 		}
 	}
@@ -62,6 +64,7 @@ func runRestore(t *testing.T, kind, step string, incident restoreIncident) {
 	} else {
 		r.source = mysqlSource(t, kind, testkit.Instance(t, kind))
 	}
+	r.deployPaid("paid")
 	r.source.db.SetMaxIdleConns(0) // the server restarts
 	r.write("CREATE TABLE users (id int PRIMARY KEY, name varchar(9))", "INSERT INTO users VALUES (1, 'a')")
 	r.begin(tableTargets)
@@ -91,13 +94,13 @@ func runRestore(t *testing.T, kind, step string, incident restoreIncident) {
 func TestRestoredMongoDB(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	for _, name := range []string{"same-address", "new-address"} {
-		t.Run(name, func(t *testing.T) { runMongoRestore(t, name == "new-address") })
-	}
+	t.Run("direct/new-address", func(t *testing.T) { runMongoRestore(t, "", true) })
+	t.Run("function/same-address", func(t *testing.T) { runMongoRestore(t, "{function: paid}", false) })
 }
 
-func runMongoRestore(t *testing.T, moves bool) {
+func runMongoRestore(t *testing.T, step string, moves bool) {
 	r, server := undoRun{tableRun: tableRun{node: startNode(t)}}, testkit.MongoInstance(t)
+	r.deployPaid("paid")
 	d := documents{node: r.node, db: server.Database(t)}
 	orders := d.db.Collection("orders")
 	insert := func(first, last int, state string) {
@@ -114,7 +117,8 @@ func runMongoRestore(t *testing.T, moves bool) {
 		targets = append(targets, fmt.Sprintf("{name: %s, url: %q}", tg.kind, tg.url))
 	}
 	apply := func(url string) {
-		r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], targets: [%s]}", url, strings.Join(targets, ", ")))
+		r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], steps: [%s], targets: [%s]}",
+			url, step, strings.Join(targets, ", ")))
 	}
 	requireTags := func(when string, want map[string]int) {
 		t.Helper()

@@ -236,7 +236,7 @@ var pipelineShards = []suite{
 	},
 	{
 		name: "opaque-functions", subject: "comparisons, repairs and doubts behind functions that no comparison can run",
-		tests: selection{pipelinetest: "TestProofBehindOpaqueFunctions"},
+		tests: selection{pipelinetest: "TestProofBehindOpaqueFunctions TestCreatedTableOfDeliveryAsks"},
 	},
 	{
 		name: "restored-sources", subject: "true restores of sources, behind steps and into each table target",
