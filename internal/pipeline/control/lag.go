@@ -17,6 +17,7 @@ const (
 // streamLag decides whether background work waits for a stream.
 type streamLag struct {
 	lags bool
+	lag  time.Duration
 	// waited grows while the stream lags, and shrinks while it does not. So short breaks in a lasting
 	// lag do not renew the patience.
 	waited, patience time.Duration
@@ -49,6 +50,7 @@ func (l streamLag) next(s Stream, every time.Duration, now time.Time) streamLag 
 	case rows/loadRows != l.rowsLoaded/loadRows:
 		l.busyUntil = now.Add(loadTime)
 	}
+	l.lag = s.Lag
 	l.lags = s.Running && (s.Lag >= backlogLag || now.Before(l.busyUntil))
 	l.updated, l.rowsLoaded, l.runs, l.hasRun = now, rows, s.Running, l.hasRun || s.Running
 	return l

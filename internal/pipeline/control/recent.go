@@ -235,8 +235,9 @@ func (p *Pipeline) scheduleChecks(isTaken func(ID, Order) bool) []Batch {
 	if len(tasks) == 0 {
 		return nil
 	}
-	for i := range tasks {
-		tasks[i].Order = tasks[i].Recent.Order
+	lags := map[ID]time.Duration{}
+	for i, t := range tasks {
+		tasks[i].Order, lags[t.ID] = t.Recent.Order, p.lagOf(t.ID).lag
 	}
-	return []Batch{{Lane: Lane{Class: ChangedKeys}, Tasks: tasks, RowsPerSecond: p.view.RowsPerSecond}}
+	return []Batch{{Lane: Lane{Class: ChangedKeys}, Tasks: tasks, RowsPerSecond: p.view.RowsPerSecond, Lags: lags}}
 }

@@ -59,6 +59,8 @@ type Batch struct {
 	RowsPerSecond int
 	// KeysMax limits the changes of each source in a round of checks. Admit sets it.
 	KeysMax int
+	// Lags has the lag of each copy in a round of checks.
+	Lags map[ID]time.Duration
 }
 
 // IsRoutine reports whether the batch has only periodic comparisons, which can wait.

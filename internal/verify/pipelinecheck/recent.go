@@ -25,6 +25,8 @@ const (
 	roundTime = 20 * time.Second
 	// stepTimeout keeps a locked table or a target that hangs from holding up the others.
 	stepTimeout = 30 * time.Second
+	// checkedLagMax is the lag from which a copy's changes are left to the sweep. A check waits that much longer.
+	checkedLagMax = 2 * time.Minute
 	// readsPerKeyMax estimates how often a comparison reads a differing row.
 	readsPerKeyMax = 25
 	// barriersMax counts the barriers for a differing row: one for each look, and one to confirm it.
@@ -39,6 +41,7 @@ type keyRound struct {
 	reader recentReader
 	// keysMax is that of control.Batch.
 	keysMax int
+	lags    map[control.ID]time.Duration
 	// barrierTime has the duration of the round's first barrier, by sink.
 	barrierTime map[string]time.Duration
 	// outcomes waits for the release of the cursor, because the job ends with its last report.
@@ -68,7 +71,7 @@ func (s *Service) checkChangedKeys(ctx context.Context, open *session, b control
 	pairs := r.survey(ctx)
 	for _, source := range r.pipeline.With(api.RoleSource) {
 		k := keyRound{run: r, source: source, tasks: map[tableID]control.Task{}, outcomes: map[tableID]control.Outcome{}}
-		k.keysMax = b.KeysMax
+		k.keysMax, k.lags = b.KeysMax, b.Lags
 		for _, task := range b.Tasks {
 			if task.ID.Source == source.Part {
 				id := tableID{task.Connectors.Source, task.Connectors.Sink, task.ID.Table}
@@ -112,6 +115,8 @@ func (k *keyRound) choose(pairs []*pair) (chosen []*pair) {
 			k.recordUnchecked(p.id, verdicts[why], k.run.explain(err))
 		} else if reason := whyUncheckable(p); reason != "" {
 			k.recordUnchecked(p.id, control.Omitted, reason)
+		} else if k.lags[task.ID] > checkedLagMax {
+			k.recordUnchecked(p.id, control.Unknown, "the target lags by more than two minutes")
 		} else {
 			k.recordUnchecked(p.id, control.Busy, "")
 			chosen = append(chosen, p)
@@ -156,7 +161,7 @@ func (k *keyRound) readAndCheck(ctx context.Context, chosen []*pair, targets []p
 	for _, p := range chosen {
 		if _, known := hasArrived[p.id.sink]; !known {
 			began := time.Now()
-			bounded, cancel := context.WithTimeout(ctx, stepTimeout)
+			bounded, cancel := context.WithTimeout(ctx, stepTimeout+k.lags[k.tasks[p.id].ID])
 			hasArrived[p.id.sink] = k.run.wait(bounded, []*pair{p}) == nil
 			k.barrierTime[p.id.sink] = time.Since(began)
 			cancel()
