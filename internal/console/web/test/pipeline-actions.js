@@ -126,6 +126,20 @@ test('the page of a pipeline leads with the action', async (t) => {
     assert.equal(await sql('target', 'SELECT count(*) FROM scratch WHERE id > 1000'), '20')
   })
 
+  await t.test('saved rows are put back', async () => {
+    await sql('target', 'INSERT INTO customers (id, email) VALUES (987654322, NULL)')
+    await follow('Overview')
+    const saved = page.getByRole('region', { name: 'Saved rows' }).getByRole('row').filter({ hasText: 'customers' })
+    await saved.getByText(/customers__saved_/).waitFor()
+    await arrives('SELECT count(*) FROM customers WHERE id = 987654322', '0')
+    await inspect('saved-rows')
+    await click('Undo', saved)
+    await dialog.getByText('The source does not change.').waitFor()
+    await click('Undo', dialog)
+    await saved.getByText('put back').waitFor()
+    await arrives('SELECT count(*) FROM customers WHERE id = 987654322', '1')
+  })
+
   await t.test('ClickHouse alone gets no cut-over and no replay', async () => {
     await ask('PUT', shop, { ...spec, steps: undefined, targets: [spec.targets[1]] })
     await follow('Compare')
