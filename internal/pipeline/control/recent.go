@@ -235,9 +235,8 @@ func (p *Pipeline) scheduleChecks(isTaken func(ID, Order) bool) []Batch {
 	if len(tasks) == 0 {
 		return nil
 	}
-	lags := map[ID]time.Duration{}
 	for i, t := range tasks {
-		tasks[i].Order, lags[t.ID] = t.Recent.Order, p.lagOf(t.ID).lag
+		tasks[i].Order, tasks[i].Lag = t.Recent.Order, p.lagOf(t.ID).lag
 	}
-	return []Batch{{Lane: Lane{Class: ChangedKeys}, Tasks: tasks, RowsPerSecond: p.view.RowsPerSecond, Lags: lags}}
+	return []Batch{{Lane: Lane{Class: ChangedKeys}, Tasks: tasks, RowsPerSecond: p.view.RowsPerSecond}}
 }

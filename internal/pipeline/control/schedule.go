@@ -18,6 +18,8 @@ const (
 type Task struct {
 	ID ID
 	Copy
+	// Lag is that of the copy's stream. Only a check has it.
+	Lag time.Duration `json:"stream_lag,omitempty"`
 }
 
 // Lane is a queue of jobs. Lanes run beside each other, and each runs one batch at a time.
@@ -59,8 +61,6 @@ type Batch struct {
 	RowsPerSecond int
 	// KeysMax limits the changes of each source in a round of checks. Admit sets it.
 	KeysMax int
-	// Lags has the lag of each copy in a round of checks.
-	Lags map[ID]time.Duration
 }
 
 // IsRoutine reports whether the batch has only periodic comparisons, which can wait.

@@ -41,7 +41,6 @@ type keyRound struct {
 	reader recentReader
 	// keysMax is that of control.Batch.
 	keysMax int
-	lags    map[control.ID]time.Duration
 	// barrierTime has the duration of the round's first barrier, by sink.
 	barrierTime map[string]time.Duration
 	// outcomes waits for the release of the cursor, because the job ends with its last report.
@@ -71,7 +70,7 @@ func (s *Service) checkChangedKeys(ctx context.Context, open *session, b control
 	pairs := r.survey(ctx)
 	for _, source := range r.pipeline.With(api.RoleSource) {
 		k := keyRound{run: r, source: source, tasks: map[tableID]control.Task{}, outcomes: map[tableID]control.Outcome{}}
-		k.keysMax, k.lags = b.KeysMax, b.Lags
+		k.keysMax = b.KeysMax
 		for _, task := range b.Tasks {
 			if task.ID.Source == source.Part {
 				id := tableID{task.Connectors.Source, task.Connectors.Sink, task.ID.Table}
@@ -115,7 +114,7 @@ func (k *keyRound) choose(pairs []*pair) (chosen []*pair) {
 			k.recordUnchecked(p.id, verdicts[why], k.run.explain(err))
 		} else if reason := whyUncheckable(p); reason != "" {
 			k.recordUnchecked(p.id, control.Omitted, reason)
-		} else if k.lags[task.ID] > checkedLagMax {
+		} else if task.Lag > checkedLagMax {
 			k.recordUnchecked(p.id, control.Unknown, "the target lags by more than two minutes")
 		} else {
 			k.recordUnchecked(p.id, control.Busy, "")
@@ -161,7 +160,7 @@ func (k *keyRound) readAndCheck(ctx context.Context, chosen []*pair, targets []p
 	for _, p := range chosen {
 		if _, known := hasArrived[p.id.sink]; !known {
 			began := time.Now()
-			bounded, cancel := context.WithTimeout(ctx, stepTimeout+k.lags[k.tasks[p.id].ID])
+			bounded, cancel := context.WithTimeout(ctx, stepTimeout+k.tasks[p.id].Lag)
 			hasArrived[p.id.sink] = k.run.wait(bounded, []*pair{p}) == nil
 			k.barrierTime[p.id.sink] = time.Since(began)
 			cancel()
