@@ -22,9 +22,9 @@ func (s *stream) announceTables(ctx context.Context, tc connectors.SourceContext
 	}
 	if err := s.snap.Announce(ctx, tc, snapshot.Announcer[tableID]{
 		Options: &s.set.Options, Envelope: s.schema.envelope, Omits: s.isToolTable, Selects: s.set.filter.table,
-		LogsDDL: true,
-		ID:      func(db, name string) tableID { return tableID{db, name} },
-		Batch:   func() *cdc.Batch { return s.batch },
+		LogsDDL: true, Refresh: s.checkLogEnd,
+		ID:    func(db, name string) tableID { return tableID{db, name} },
+		Batch: func() *cdc.Batch { return s.batch },
 	}); err != nil {
 		return err
 	}

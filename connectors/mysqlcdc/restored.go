@@ -2,9 +2,14 @@ package mysqlcdc
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/go-mysql-org/go-mysql/replication"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // A server that is restored from a snapshot of its disk keeps its UUID, and uses the lost GTIDs and binlog positions
@@ -59,6 +64,50 @@ func (s *settings) checkNotRestored(ctx context.Context, c *conn, info *serverIn
 		}
 	}
 	return nil
+}
+
+// logWatchEvery separates two looks at the end of the server's log.
+const logWatchEvery = 30 * time.Second
+
+// errLogRewound ends a connection to a log that has begun again. The next connection finds the cause.
+var errLogRewound = connectors.Retriable(errors.New("the server's binlog no longer has the connector's position"))
+
+// checkLogEnd ends the stream's connection if the log ends before its position. After RESET MASTER,
+// MariaDB continues to send heartbeats for the deleted file. Any goroutine but the stream's may call it.
+func (s *stream) checkLogEnd(ctx context.Context) error {
+	var p position
+	if err := s.snap.Do(ctx, func() { p = s.position() }); err != nil {
+		return err
+	}
+	c, err := s.set.dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	end, _, err := c.logEnd(ctx)
+	if err != nil || end.Compare(p.at) >= 0 {
+		return err
+	}
+	// A position of another server proves nothing.
+	if err := s.set.checkNotRestored(ctx, c, s.server, &p); !errors.As(err, new(*purgedError)) {
+		return err
+	}
+	if err := s.snap.Do(ctx, func() { s.isRewound = true }); err != nil {
+		return err
+	}
+	return errLogRewound
+}
+
+// watchLogEnd runs checkLogEnd until ctx ends.
+func (s *stream) watchLogEnd(ctx context.Context) {
+	for {
+		select {
+		case <-backoff.Tick(logWatchEvery):
+			_ = s.checkLogEnd(ctx) // the stream reports a server that it cannot reach
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // creationTime reads the time of the format description of a binlog file.

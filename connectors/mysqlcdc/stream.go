@@ -9,6 +9,7 @@ import (
 	"maps"
 	"runtime/debug"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
@@ -35,6 +36,8 @@ type stream struct {
 	out     cdc.Outbox
 	schema  *schema
 	shapes  *shapes
+	// isRewound is set by checkLogEnd, and ends the present connection.
+	isRewound bool
 	// outlook is what was read of the log ahead, where shapes did not know enough.
 	outlook outlook
 	// toolCopies are those of the position. Positions share the slice, so it is never modified.
@@ -254,6 +257,9 @@ func (s *stream) follow(ctx context.Context) error {
 		defer close(ended)
 		lost <- q.fill(ctx, d)
 	}()
+	var watch sync.WaitGroup
+	watch.Go(func() { s.watchLogEnd(ctx) })
+	defer watch.Wait()
 	err = s.consume(ctx, q, lost)
 	cancel() // ends the reader, if it has not ended by itself
 	<-ended
@@ -295,6 +301,10 @@ func (s *stream) consume(ctx context.Context, q *queue, lost <-chan error) error
 			}
 		case f := <-s.snap.Calls:
 			f()
+			if s.isRewound {
+				s.isRewound = false
+				return errLogRewound
+			}
 			if err := s.snap.Emit(ctx); err != nil {
 				return err
 			}
