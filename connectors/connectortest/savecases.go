@@ -134,7 +134,7 @@ func savesRepairCase(r *eventRun) {
 	t.put(1, 13) // the log still changes a kept row
 	r.expect("t", "val", "13", "20", "30", "41", "50")
 	r.request(guard.Request{Discard: []string{saved.Name}})
-	r.expectNothingSaved()
+	r.expectSaved("val", "10")
 	if columns := r.Columns(r.t, r.nameOfSaved(saved)); len(columns) > 0 {
 		r.t.Fatalf("the discarded table %s has the columns %q", saved.Name, columns)
 	}
@@ -181,6 +181,29 @@ func savesColumnCase(r *eventRun) {
 	r.expectSaved("more", "100")
 }
 
+func savesRenamedCase(r *eventRun) {
+	t := r.createInPipeline(twoColumns, cells(1, 10), cells(2, 20))
+	t.by(guard.Mark{Incident: "repair"}, func() { t.put(1, 11) })
+	t.alter("1 id* int; 2 amount int")
+	r.undo(r.expectSaved("amount", "10"))
+	r.expect("t", "amount", "10", "20")
+}
+
+// savesReturnedCase has rows that return between two deliveries which lack them.
+func savesReturnedCase(r *eventRun) {
+	var rows [][]any
+	for id := 1; id <= 12; id++ {
+		rows = append(rows, cells(id, 0))
+	}
+	t := r.createInPipeline(twoColumns, rows...)
+	t.lack(1, 2)
+	t.put(1, 11)
+	t.put(2, 21)
+	t.lack(1)
+	r.undo(r.expectSaved("val", "11"))
+	r.expect("t", "val", append([]string{"11", "21"}, slices.Repeat([]string{"0"}, 10)...)...)
+}
+
 func savesShardCase(r *eventRun) {
 	a, _ := r.createShards("2 val int", cells(1, 1), cells(1, 2))
 	r.settle()
@@ -199,10 +222,7 @@ func savesKeylessCase(r *eventRun) {
 	r.config["keyless.enabled"] = "true"
 	t := r.createInPipeline("1 note text; 2 val int", cells("a", 1), cells("a", 1), cells(nil, 2), cells("c", 3))
 	t.reloadAutomatically(confirmed, cells("a", 1), cells("c", 3))
-	saved := r.expectSaved("val", "1", "1", "2")
-	r.undo(saved)
-	r.undo(saved)
-	r.expect("t", "val", "1", "1", "2", "3")
+	r.expectSaved("val", "1", "1", "2")
 }
 
 func savesSoftDeleteCase(r *eventRun) {
@@ -252,9 +272,11 @@ func keepsKeysCase(r *eventRun) {
 	t.alter("1 number* bigint; 2 val bigint")
 	t.by(guard.Mark{By: guard.ByOrderedReload}, func() { t.load(cells(1, 11), cells(3, 31), cells(5, 50)) })
 	r.expect("t", "val", "10", "20", "31", "50")
-	t.remove(1)
-	t.by(guard.Mark{Incident: "repair"}, func() { t.put(1, 12) }) // the kept row is gone
-	r.expect("t", "val", "12", "20", "31", "50")
+	t.put(1, 12) // the log ends the keeping of a row
+	r.request(guard.Request{Discard: []string{r.expectSaved("val", "10").Name}})
+	t.by(guard.Mark{Incident: "repair"}, func() { t.put(1, 13) })
+	r.expect("t", "val", "13", "20", "31", "50")
+	r.request(guard.Request{Discard: []string{r.expectSaved("val", "12").Name}})
 	r.request(guard.Request{Release: []string{"shop." + r.prefix + "t"}})
 	t.by(guard.Mark{Incident: "repair"}, func() { t.remove(2) })
 	r.expectSaved("val", "20")

@@ -109,7 +109,7 @@ func (f *Follower) save(ctx context.Context, states ...*State) error {
 	}
 	f.routes = nil
 	if f.gate != nil {
-		f.gate.hasBreak = nil
+		f.gate.checksLog = nil
 	}
 	return f.store.Save(ctx, states...)
 }

@@ -124,13 +124,7 @@ func (e definer) renameColumns(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := saver(e).changeKept(ctx, func(kept string) error {
-			keys, err := e.f.target.Inspect(ctx, kept)
-			if err != nil || !slices.Contains(keys.Columns, m.From) {
-				return err
-			}
-			return e.f.target.RenameColumn(ctx, kept, m.From, m.To)
-		}); err != nil {
+		if err := saver(e).renameBeside(ctx, m); err != nil {
 			return err
 		}
 		peers := e.peers()

@@ -127,7 +127,17 @@ func (e delivery) countListed(ctx context.Context, lists keyLists) (listed Tally
 func (e delivery) removeListed(ctx context.Context, lists keyLists, isConfirmed bool) (isRemoved bool, _ error) {
 	g, rows := e.f.gate, e.listedRows(lists)
 	of := savedFor{lists.table, e.s.Name, guard.DeliveryIncident(time.UnixMilli(e.timeMS()))}
-	err := g.saved.add(ctx, of, func(to Destination) error { return g.archive.SaveAll(ctx, lists.table, rows, to) })
+	err := g.saved.add(ctx, of, func(to Destination) error {
+		// A row may have returned since an earlier delete. Its newer version must take the place of the saved one.
+		exists, err := g.archive.HasTable(ctx, to.Table)
+		if exists && err == nil {
+			err = g.archive.DropEqual(ctx, e.f.keysIn(to.Table, lists.table), lists.table)
+		}
+		if err != nil {
+			return err
+		}
+		return g.archive.SaveAll(ctx, lists.table, rows, to)
+	})
 	_, isUnsaved := errors.AsType[unsavedError](err)
 	if isUnsaved && !isConfirmed {
 		return false, nil

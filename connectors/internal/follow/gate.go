@@ -30,6 +30,8 @@ type Continuity struct {
 	Covered string `json:"covered,omitempty"`
 	// Withholds means that the running reload cannot save rows, and so only adds rows.
 	Withholds bool `json:"withholds,omitempty"`
+	// Keeps means that the copy may have kept rows, so the gate must look at the log's changes too.
+	Keeps bool `json:"keeps,omitempty"`
 	// Collects means that the deletes up to the table's next event are those of a delivery.
 	Collects bool `json:"collects,omitempty"`
 	// Lists has the tables with a list of such deletes: the copy, and those that a function makes of its
@@ -42,10 +44,10 @@ type gate struct {
 	f       *Follower
 	archive Archive
 	saved   *savedTables
-	// hasBreak caches whether any state has a break, and listing the states with lists of deletes. Both
-	// are nil after a change of the states.
-	hasBreak *bool
-	listing  []*State
+	// checksLog caches the result of needsLog, and listing the states with lists of deletes. Both are
+	// nil after a change of the states.
+	checksLog *bool
+	listing   []*State
 	// hasKept caches whether a copy has a table of kept rows.
 	hasKept map[string]bool
 }
@@ -62,7 +64,7 @@ func newGate(f *Follower) *gate {
 // forget discards all that the gate has derived from the states. g may be nil.
 func (g *gate) forget() {
 	if g != nil {
-		g.hasBreak, g.listing = nil, nil
+		g.checksLog, g.listing = nil, nil
 		clear(g.hasKept)
 	}
 }
@@ -105,12 +107,14 @@ type admission struct {
 	incident string
 	// sparesKept means that the records must leave kept rows alone.
 	sparesKept bool
-	keys       Keys
+	// replacesKept means that the records come from the log, and end the keeping of their rows.
+	replacesKept bool
+	keys         Keys
 	// records has the index of each key's record.
 	records []int
 }
 
-func (a *admission) isFree() bool { return a.incident == "" && !a.sparesKept }
+func (a *admission) isFree() bool { return a.incident == "" && !a.sparesKept && !a.replacesKept }
 
 func (a *admission) add(index int, c *record.ChangeEvent) {
 	for _, row := range []record.Row{c.Before, c.After} {
@@ -180,7 +184,7 @@ func (g *gate) sort(ctx context.Context, records []record.Record) (all []*admiss
 	for i := range records {
 		r := &records[i]
 		mark, isFirstLoad := markOf(r)
-		if r.Value == nil || isFirstLoad || mark.IsUnbrokenLog() && !g.anyBreak() {
+		if r.Value == nil || isFirstLoad || mark.IsUnbrokenLog() && !g.needsLog() {
 			continue
 		}
 		id := kind{topic: r.Topic, mark: mark}
@@ -216,11 +220,13 @@ func (g *gate) sort(ctx context.Context, records []record.Record) (all []*admiss
 	return slices.DeleteFunc(all, func(a *admission) bool { return len(a.records) == 0 }), nil
 }
 
-func (g *gate) anyBreak() bool {
-	if g.hasBreak == nil {
-		g.hasBreak = new(len(g.f.others(nil, func(s *State) bool { return s.brokenBy() != "" })) > 0)
+// needsLog reports whether any copy must save rows for the changes of an unbroken log.
+func (g *gate) needsLog() bool {
+	if g.checksLog == nil {
+		saves := func(s *State) bool { return s.brokenBy() != "" || s.Continuity.Keeps }
+		g.checksLog = new(len(g.f.others(nil, saves)) > 0)
 	}
-	return *g.hasBreak
+	return *g.checksLog
 }
 
 // brokenBy returns the incident under which the log's changes of a copy are saved, or "".
@@ -240,6 +246,7 @@ func (g *gate) newAdmission(ctx context.Context, table string, mark guard.Mark, 
 	}
 	a.incident = incidentOf(mark, g.f.StatesOf(table), time.Now())
 	if mark.By == guard.ByLog {
+		a.replacesKept = slices.ContainsFunc(g.f.StatesOf(table), func(s *State) bool { return s.Continuity.Keeps })
 		return a, nil
 	}
 	var err error
@@ -268,22 +275,15 @@ func incidentOf(mark guard.Mark, states []*State, now time.Time) string {
 	return cmp.Or(incident, now.UTC().Format("2006-01-02T15"))
 }
 
-// keeps reports whether a copy has a table of kept rows.
-func (g *gate) keeps(ctx context.Context, table string) (bool, error) {
-	if exists, known := g.hasKept[table]; known {
-		return exists, nil
-	}
-	exists, err := g.archive.HasTable(ctx, g.f.keptName(table))
-	if err == nil {
-		g.hasKept[table] = exists
-	}
-	return exists, err
-}
-
 // admit saves the former rows of an admission, and returns the records that must not be written.
 func (g *gate) admit(ctx context.Context, a *admission) (refused []int, err error) {
 	if err := g.f.CheckOwner(ctx, a.table); err != nil {
 		return nil, err
+	}
+	if a.replacesKept {
+		if err := g.saveReplacedKept(ctx, a); err != nil {
+			return nil, err
+		}
 	}
 	isKept, replaces := make([]bool, len(a.records)), make([]bool, len(a.records))
 	if a.sparesKept {

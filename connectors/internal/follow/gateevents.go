@@ -118,6 +118,9 @@ func (e saver) end(context.Context) error {
 	if !e.s.Loading() {
 		c.Covered, c.Withholds = "", false
 	}
+	if e.isActive() && e.f.gate.hasKept[e.s.Target] { // an earlier connector may have kept the rows
+		c.Keeps = true
+	}
 	return nil
 }
 
@@ -151,6 +154,28 @@ func (e saver) changeKept(ctx context.Context, step func(kept string) error) err
 	return step(kept)
 }
 
+// renameBeside renames a column in the kept keys and the saved rows of the event's copy.
+func (e saver) renameBeside(ctx context.Context, m tables.Move) error {
+	if !e.isActive() {
+		return nil
+	}
+	rename := func(table string) error {
+		found, err := e.f.target.Inspect(ctx, table)
+		if err != nil || !slices.Contains(found.Columns, m.From) || slices.Contains(found.Columns, m.To) {
+			return err
+		}
+		return e.f.target.RenameColumn(ctx, table, m.From, m.To)
+	}
+	saved, err := e.f.gate.saved.namesOf(ctx, e.table)
+	for i := 0; i < len(saved) && err == nil; i++ {
+		err = rename(saved[i])
+	}
+	if err != nil {
+		return err
+	}
+	return e.changeKept(ctx, rename)
+}
+
 // convertKept follows a conversion of the key. Another key ends the keeping, so the rows are saved.
 func (e saver) convertKept(ctx context.Context, change Conversion) error {
 	change.Columns = slices.DeleteFunc(slices.Clone(change.Columns), func(at int) bool {
@@ -178,15 +203,6 @@ func (e saver) noteAside(ctx context.Context, of *State, aside string) error {
 	}
 	e.saved[e.s.Key] = true
 	return e.f.gate.saved.addWhole(ctx, savedFor{e.table, of.Name, e.incident()}, aside)
-}
-
-// release ends the keeping of a copy's rows.
-func (g *gate) release(ctx context.Context, table string) error {
-	if keeps, err := g.keeps(ctx, table); !keeps || err != nil {
-		return err
-	}
-	delete(g.hasKept, table)
-	return g.f.target.DropTable(ctx, g.f.keptName(table))
 }
 
 // dropIfExists drops tables of the gate.

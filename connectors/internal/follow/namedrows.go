@@ -49,7 +49,9 @@ func (g *gate) keepRows(ctx context.Context, rows *guard.Rows) error {
 	if len(keys.Rows) == 0 || err != nil {
 		return err
 	}
-	delete(g.hasKept, table)
+	if err := g.setKeeps(ctx, table, true); err != nil {
+		return err
+	}
 	return g.archive.SaveKeys(ctx, table, keys, g.f.keptKeys(table))
 }
 

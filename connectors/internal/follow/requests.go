@@ -80,48 +80,69 @@ func (g *gate) serve(ctx context.Context, r guard.Request) error {
 // become kept rows. They are kept first, so that no repair can follow a crash.
 func (g *gate) undo(ctx context.Context, saved guard.SavedTable) error {
 	f := g.f
-	present, err := g.checkUndo(ctx, saved)
-	if err != nil {
+	if err := g.checkUndo(ctx, saved); err != nil {
 		return err
 	}
 	scratch := Destination{Table: f.workKeys(saved.Copy, "undo").Table}
 	dropScratch := func(ctx context.Context) error { return g.dropIfExists(ctx, scratch.Table) }
 	keep := func(ctx context.Context) error {
-		if present.Keyless {
-			return nil
+		if err := g.setKeeps(ctx, saved.Copy, true); err != nil {
+			return err
 		}
-		delete(g.hasKept, saved.Copy)
 		return g.archive.SaveAll(ctx, scratch.Table, Stale{}, f.keptKeys(saved.Copy))
 	}
 	return runSteps(ctx,
 		dropScratch,
 		func(ctx context.Context) error { return g.archive.SaveAll(ctx, saved.Name, Stale{}, scratch) },
-		func(ctx context.Context) error { return g.archive.DropEqual(ctx, scratch, saved.Copy) },
+		func(ctx context.Context) error { return g.dropPresent(ctx, scratch.Table, saved) },
 		keep,
 		func(ctx context.Context) error { return g.archive.Restore(ctx, scratch.Table, saved.Copy) },
 		dropScratch)
 }
 
-// checkUndo describes the copy, or says why it cannot take the saved rows.
-func (g *gate) checkUndo(ctx context.Context, saved guard.SavedTable) (present Copy, err error) {
+// dropPresent removes the rows that need no undo from a table with rows of saved. A row that a
+// delivery has deleted needs none once a later delivery has its key.
+func (g *gate) dropPresent(ctx context.Context, table string, saved guard.SavedTable) error {
+	rows := Destination{Table: table}
+	if saved.Kind == guard.UndeliveredRows {
+		rows = g.f.keysIn(table, saved.Copy)
+	}
+	return g.archive.DropEqual(ctx, rows, saved.Copy)
+}
+
+// checkUndo says why a copy cannot take the saved rows.
+func (g *gate) checkUndo(ctx context.Context, saved guard.SavedTable) error {
 	f := g.f
 	if err := f.CheckOwner(ctx, saved.Copy); err != nil {
-		return present, err
+		return err
 	}
-	exists, err := g.archive.HasTable(ctx, saved.Name)
-	if err == nil {
-		present, err = f.target.Inspect(ctx, saved.Copy)
+	former, err := f.target.Inspect(ctx, saved.Name)
+	if err != nil {
+		return err
 	}
+	present, err := f.target.Inspect(ctx, saved.Copy)
+	lost, added := columnsBeyond(former, present), columnsBeyond(present, former)
 	switch {
 	case err != nil:
-	case !exists || !present.Exists:
+	case !former.Exists || !present.Exists:
 		err = errors.New("one of the tables no longer exists")
 	case slices.ContainsFunc(f.StatesOf(saved.Copy), (*State).Loading):
 		err = errors.New("the copy is being loaded: wait until that has ended")
 	case f.Shape == tables.History:
 		err = errors.New("the copy is a history, which still has the former versions")
-	case slices.Contains(present.Columns, contract.RowColumn):
-		err = errors.New("the table has no key, and each load numbers its rows anew: insert the rows yourself")
+	case present.Keyless || slices.Contains(present.Columns, contract.RowColumn):
+		err = errors.New("the table has no key, so the next repair would remove the rows again: " +
+			"insert them at the source")
+	case len(lost) > 0 && len(added) > 0:
+		err = fmt.Errorf("the copy has column %s, but no longer %s: if that was a rename, rename the column in "+
+			"the saved table too, otherwise drop it there", added[0], lost[0])
 	}
-	return present, err
+	return err
+}
+
+// columnsBeyond returns the columns of a table that another one lacks, apart from the sink's own.
+func columnsBeyond(table, other Copy) []string {
+	return slices.DeleteFunc(slices.Clone(table.Columns), func(name string) bool {
+		return name == StampColumn || slices.Contains(other.Columns, name)
+	})
 }

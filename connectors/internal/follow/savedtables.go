@@ -160,6 +160,17 @@ func (t *savedTables) add(ctx context.Context, of savedFor, save func(to Destina
 	})
 }
 
+// namesOf returns the saved tables of a copy.
+func (t *savedTables) namesOf(ctx context.Context, copyName string) (names []string, _ error) {
+	err := t.load(ctx)
+	for name, table := range t.known {
+		if table.Copy == copyName && !table.Whole {
+			names = append(names, name)
+		}
+	}
+	return names, err
+}
+
 // addWhole notes a table to which an event has copied all rows.
 func (t *savedTables) addWhole(ctx context.Context, of savedFor, name string) error {
 	if err := t.load(ctx); err != nil {
@@ -189,7 +200,7 @@ func (t *savedTables) pin(ctx context.Context, copyName, incident string) (name 
 func (of savedFor) describe(name string) guard.SavedTable {
 	return guard.SavedTable{
 		Name: name, Copy: of.copyName, Table: of.source, Incident: guard.IncidentID(of.incident),
-		BeganUnixMS: time.Now().UnixMilli(), Uncounted: true,
+		Kind: guard.KindOf(of.incident), BeganUnixMS: time.Now().UnixMilli(), Uncounted: true,
 	}
 }
 
@@ -230,6 +241,9 @@ func (t *savedTables) countAll(ctx context.Context) error {
 }
 
 func (t *savedTables) count(ctx context.Context, table guard.SavedTable) error {
+	if err := t.f.gate.releaseReplaced(ctx, table); err != nil {
+		return err
+	}
 	saved, err := t.dropEqual(ctx, table)
 	if err != nil {
 		return err
@@ -254,13 +268,10 @@ func (t *savedTables) dropEqual(ctx context.Context, table guard.SavedTable) (Co
 		return saved, err
 	}
 	present, err := t.f.target.Inspect(ctx, table.Copy)
-	isLost := func(column string) bool { return column != StampColumn && !slices.Contains(present.Columns, column) }
-	if err != nil || !present.Exists || slices.ContainsFunc(saved.Columns, isLost) {
+	if err != nil || !present.Exists || len(columnsBeyond(saved, present)) > 0 {
 		return saved, err
 	}
-	err = t.attempt(ctx, table.Name, func() error {
-		return t.archive.DropEqual(ctx, Destination{Table: table.Name}, table.Copy)
-	})
+	err = t.attempt(ctx, table.Name, func() error { return t.f.gate.dropPresent(ctx, table.Name, table) })
 	if err != nil && !isLasting(ctx, err) {
 		return saved, err
 	}

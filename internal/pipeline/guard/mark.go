@@ -50,8 +50,34 @@ func ParseMark(value string) Mark {
 	}
 }
 
-// DeliveryIncident returns the incident of the deletes that complete deliveries cause on a day.
-func DeliveryIncident(at time.Time) string { return "deliveries-" + at.UTC().Format(time.DateOnly) }
+// SavedKind marks the saved rows of routine events, which share one incident each day.
+type SavedKind string
+
+const (
+	// UndeliveredRows are those that complete deliveries have lacked.
+	UndeliveredRows SavedKind = "deliveries"
+	// ReplacedKeptRows are kept rows that the source's log has changed.
+	ReplacedKeptRows SavedKind = "kept"
+)
+
+func (k SavedKind) incident(at time.Time) string {
+	return string(k) + "-" + at.UTC().Format(time.DateOnly)
+}
+
+// DeliveryIncident returns the incident of a day's UndeliveredRows.
+func DeliveryIncident(at time.Time) string { return UndeliveredRows.incident(at) }
+
+// KeptIncident returns the incident of a day's ReplacedKeptRows.
+func KeptIncident(at time.Time) string { return ReplacedKeptRows.incident(at) }
+
+// KindOf returns the kind of an incident's rows, or "".
+func KindOf(incident string) SavedKind {
+	prefix, _, _ := strings.Cut(incident, "-")
+	if kind := SavedKind(prefix); kind == UndeliveredRows || kind == ReplacedKeptRows {
+		return kind
+	}
+	return ""
+}
 
 // NamesIncident reports whether the value of a MarkHeader has an incident.
 func NamesIncident(value []byte) bool { return bytes.IndexByte(value, ' ') >= 0 }

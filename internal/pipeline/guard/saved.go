@@ -29,8 +29,9 @@ type SavedTable struct {
 	Copy  string `json:"copy"`
 	Table string `json:"table"`
 	// Incident is a result of IncidentID.
-	Incident    string `json:"incident"`
-	BeganUnixMS int64  `json:"began"`
+	Incident    string    `json:"incident"`
+	Kind        SavedKind `json:"kind,omitempty"`
+	BeganUnixMS int64     `json:"began"`
 	// Rows is the latest count of the rows that differ from the copy. Uncounted means that the sink
 	// may have saved further rows since.
 	Rows      int64 `json:"rows,omitempty"`
