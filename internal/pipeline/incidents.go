@@ -38,6 +38,8 @@ type history struct {
 	Gaps map[string]string `json:"gaps,omitempty"`
 	// Masks has the masks on the way to each target, as of the leader's last look.
 	Masks map[string][]maskStep `json:"masks,omitempty"`
+	// Unmasked has, for each target, the tables in which a new mask could not reach all rows.
+	Unmasked map[string][]string `json:"unmasked,omitempty"`
 	// DiscardedUS has the time of each connector's latest discard that Incidents has.
 	DiscardedUS map[string]int64 `json:"discarded,omitempty"`
 }

@@ -39,6 +39,7 @@ func (k *savedKeeper) run(ctx context.Context, sup *supervisor.Supervisor, o obs
 	now := time.Now()
 	k.followReports(o)
 	k.noteMasks(o, now)
+	k.noteUnmasked(sup, now)
 	k.announce(o.Pipeline, now)
 	tells := now.Sub(k.told) >= provenEvery
 	if tells {
@@ -88,6 +89,36 @@ func (k *savedKeeper) noteMasks(o observation, now time.Time) {
 	k.saved.remove(func(e savedEntry) bool { return o.End(e.Target).Name == "" })
 }
 
+// noteUnmasked follows the copies whose kept rows, or rows in question, have escaped a new mask. The
+// work that removes these rows saves them, so those saved rows must go too.
+func (k *savedKeeper) noteUnmasked(sup *supervisor.Supervisor, now time.Time) {
+	var h history
+	k.board.locked(func() { h.Masks, h.Unmasked = k.board.history.Masks, k.board.history.Unmasked })
+	isNew := func(m maskStep) bool { return m.AddedUnixMS == now.UnixMilli() }
+	if len(h.Unmasked) == 0 && !slices.ContainsFunc(slices.Concat(slices.Collect(maps.Values(h.Masks))...), isNew) {
+		return
+	}
+	var unmasked []control.ID
+	sup.Read(func(copies *control.Pipeline) {
+		unmasked = copies.Select(func(id control.ID, c control.Copy) bool {
+			holdsRows := c.IsWrong() || c.Kept != control.Kept{}
+			if slices.Contains(h.Unmasked[id.Target], id.Table) {
+				return holdsRows || c.Phase != control.Streaming && c.Phase != control.Gone
+			}
+			return holdsRows && h.isMaskedSince(id.Target, id.Table, now.UnixMilli()-1)
+		})
+	})
+	next := map[string][]string{}
+	for _, id := range unmasked {
+		next[id.Target] = append(next[id.Target], id.Table)
+	}
+	hasEnded := func(e savedEntry) bool {
+		return slices.Contains(h.Unmasked[e.Target], e.Table) && !slices.Contains(next[e.Target], e.Table)
+	}
+	k.saved.change(hasEnded, func(e *savedEntry) { e.Masked = true })
+	k.board.changeHistory(func(stored *history) { stored.Unmasked = next })
+}
+
 // announce adds an incident for each table that has got its first count.
 func (k *savedKeeper) announce(p *Pipeline, now time.Time) {
 	isNew := func(e savedEntry) bool { return !e.Announced && !e.Masked && e.Rows > 0 }
@@ -123,15 +154,16 @@ func (k *savedKeeper) tellProven(ctx context.Context, sup *supervisor.Supervisor
 }
 
 // discardDue has a sink drop the tables that have expired or are masked. Those of a copy with an
-// open question stay, and so do those that a running reload relies on.
+// open question do not expire, and those that a running reload relies on stay.
 func (k *savedKeeper) discardDue(ctx context.Context, o observation, sink Member) {
 	request := guard.Request{Release: k.saved.takeReleased(sink.Part)}
 	asks := func(c control.Copy) bool { return c.Phase == control.NeedsConfirmation }
 	for _, e := range k.saved.list() {
 		expires := e.expires(o.Pipeline)
-		isDue := e.Masked || !expires.IsZero() && time.Now().After(expires)
+		isOld := !expires.IsZero() && time.Now().After(expires)
+		isDue := e.Masked || isOld && !slices.ContainsFunc(o.copiesOf(e.Target, e.Table), asks)
 		isInUse := e.Uncounted && e.Sink == sink.Name && !o.streamsAll(sink, []string{literal(e.Table)})
-		if e.Target == sink.Part && isDue && !isInUse && !slices.ContainsFunc(o.copiesOf(e.Target, e.Table), asks) {
+		if e.Target == sink.Part && isDue && !isInUse {
 			request.Discard = append(request.Discard, e.Name)
 		}
 	}
