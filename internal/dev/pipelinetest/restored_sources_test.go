@@ -182,7 +182,7 @@ func (r undoRun) sourceOrders() map[string]bool { return ordersIn(sqlTarget(r.t,
 // savedTablesOf returns the names in the status, without the target's prefix.
 func (r undoRun) savedTablesOf(tg target) (names []string) {
 	for _, saved := range r.parsedStatus().SavedRows {
-		if saved.Target == tg.kind {
+		if saved.Target == tg.kind && strings.HasSuffix(saved.Table, ".orders") {
 			names = append(names, regexp.MustCompile(`orders__\w+`).FindString(saved.SavedIn))
 		}
 	}

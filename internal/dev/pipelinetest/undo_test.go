@@ -160,6 +160,30 @@ func (r undoRun) maskSavedRows() {
 	r.awaitDropped()
 }
 
+// maskDuringQuestion leaves rows unmasked until the answer, which saves them.
+func (r undoRun) maskDuringQuestion() {
+	r.loseLog("DELETE FROM orders WHERE id > 100")
+	r.awaitStatus("copy", "100 extra", "pipeline keep copy")
+	r.keys = `steps: [{mapping: 'row.change("state", "*")'}]`
+	r.applyAgain()
+	r.awaitStatus("copy", "lacks 100 of the 200 rows")
+	r.command("confirm", "copy")
+	r.wait("copy")
+	r.requireStates("confirmed", map[string]int{"*": 100})
+	isSaved := func(tbl table) bool { return strings.Contains(tbl.name, "__saved_") }
+	r.await("the end of the saved rows", func() bool { return !slices.ContainsFunc(r.targets[0].sql.tables(r.t), isSaved) })
+}
+
+// resetLog deletes the binlog of a connected source. MariaDB then sends only heartbeats.
+func (r undoRun) resetLog() {
+	r.insert(201, 220, "new")
+	r.wait("copy")
+	execute(r.t, r.source.db, "RESET MASTER")
+	r.write("UPDATE orders SET state = 'sent' WHERE id = 1")
+	r.wait("copy")
+	r.requireStates("reset", map[string]int{"paid": 199, "new": 20, "sent": 1})
+}
+
 func (r undoRun) askWithoutSaving() {
 	r.edit(`verify: {saved_rows: "off"}`)
 	r.loseLog("DELETE FROM orders WHERE id = 200")
@@ -258,6 +282,7 @@ func TestUndo(t *testing.T) {
 		"all-targets": {"mysql", all, undoRun.undoAndGoOn},
 		"reused-keys": {"postgres", all, undoRun.reuseKeys},
 		"mask":        {"postgres", all, undoRun.maskSavedRows},
+		"mask-asked":  {"postgres", all[:1], undoRun.maskDuringQuestion},
 		"keep-join":   {"postgres", all, undoRun.keepBehindJoin},
 		"two-sources": {"postgres", all[:1], undoRun.addSecondSource},
 		"approved":    {"postgres", all[:1], undoRun.removeApprovedColumn},
@@ -266,4 +291,13 @@ func TestUndo(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { c.scenario(startUndo(t, c.source, c.targets...)) })
 	}
+}
+
+func TestResetBinlog(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	server := testkit.Instance(t, "mariadb")
+	r := undoRun{tableRun: tableRun{node: startNode(t), source: mysqlSource(t, "mariadb", server)}}
+	r.begin(tableTargets[:1])
+	r.resetLog()
 }
