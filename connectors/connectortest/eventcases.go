@@ -170,6 +170,7 @@ var eventCases = []struct {
 	{"guard_saves_shard", savesShardCase},
 	{"guard_saves_renamed", savesRenamedCase},
 	{"guard_saves_returned", savesReturnedCase},
+	{"guard_saves_twice", savesTwiceCase},
 	{"guard_saves_keyless", savesKeylessCase},
 	{"guard_saves_soft_delete", savesSoftDeleteCase},
 	{"guard_saves_nothing", savesNothingCase},

@@ -204,6 +204,17 @@ func savesReturnedCase(r *eventRun) {
 	r.expect("t", "val", append([]string{"11", "21"}, slices.Repeat([]string{"0"}, 10)...)...)
 }
 
+// savesTwiceCase has a second incident that returns a saved row, and then replaces it again.
+func savesTwiceCase(r *eventRun) {
+	t := r.createInPipeline(twoColumns, cells(1, 10))
+	t.by(guard.Mark{Incident: "first"}, func() { t.put(1, 11) })
+	t.by(guard.Mark{Incident: "second"}, func() { t.put(1, 10) })
+	r.saved()
+	t.by(guard.Mark{Incident: "second"}, func() { t.put(1, 12) })
+	r.undo(r.saved()[0])
+	r.expect("t", "val", "10")
+}
+
 func savesShardCase(r *eventRun) {
 	a, _ := r.createShards("2 val int", cells(1, 1), cells(1, 2))
 	r.settle()

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -213,60 +214,75 @@ func (t *savedTables) entry(ctx context.Context, of savedFor, name string) (guar
 		table.Uncounted = true
 		return table, nil
 	}
-	others := 0
+	added, others := of.describe(name), 0
 	for _, table := range t.known {
 		if table.Copy == of.copyName && !table.Whole {
 			others++
+			added.BeganUnixMS = max(added.BeganUnixMS, table.BeganUnixMS+1) // workers' clocks differ
 		}
 	}
 	if others >= savedTablesMax {
 		return guard.SavedTable{}, fmt.Errorf("the copy already has the saved rows of %d incidents", others)
 	}
-	return of.describe(name), nil
+	return added, nil
 }
 
 // countAll updates the uncounted tables. That of a running reload must keep its equal rows, because
 // the reload may still replace them.
 func (t *savedTables) countAll(ctx context.Context) error {
-	for _, name := range slices.Sorted(maps.Keys(t.known)) {
-		table := t.known[name]
-		if !table.Uncounted || !table.Whole && slices.ContainsFunc(t.f.StatesOf(table.Copy), (*State).Loading) {
-			continue
+	newestFirst := func(a, b guard.SavedTable) int {
+		return cmp.Or(cmp.Compare(b.BeganUnixMS, a.BeganUnixMS), cmp.Compare(a.Name, b.Name))
+	}
+	later := map[string][]guard.SavedTable{} // by copy
+	for _, table := range slices.SortedFunc(maps.Values(t.known), newestFirst) {
+		remains := true
+		if table.Uncounted && (table.Whole || !slices.ContainsFunc(t.f.StatesOf(table.Copy), (*State).Loading)) {
+			var err error
+			if remains, err = t.count(ctx, table, isFollowed(table, later[table.Copy])); err != nil {
+				return fmt.Errorf("cannot count the saved rows in table %s: %w", table.Name, err)
+			}
 		}
-		if err := t.count(ctx, table); err != nil {
-			return fmt.Errorf("cannot count the saved rows in table %s: %w", name, err)
+		if remains {
+			later[table.Copy] = append(later[table.Copy], table)
 		}
 	}
 	return nil
 }
 
-func (t *savedTables) count(ctx context.Context, table guard.SavedTable) error {
+// isFollowed reports whether one of the later tables belongs to another incident. An incident saves
+// each key once, so that one may replace a row that has returned, without saving it.
+func isFollowed(table guard.SavedTable, later []guard.SavedTable) bool {
+	isOther := func(other guard.SavedTable) bool { return other.Kind == "" && other.Incident != table.Incident }
+	return table.Kind == "" && slices.ContainsFunc(later, isOther)
+}
+
+// count notes the size of a table, or discards an empty one.
+func (t *savedTables) count(ctx context.Context, table guard.SavedTable, keepsEqual bool) (remains bool, _ error) {
 	if err := t.f.gate.releaseReplaced(ctx, table); err != nil {
-		return err
+		return false, err
 	}
-	saved, err := t.dropEqual(ctx, table)
+	saved, err := t.f.target.Inspect(ctx, table.Name)
+	if err == nil && saved.HasRows && !table.Whole && !keepsEqual {
+		saved, err = t.dropEqual(ctx, table, saved)
+	}
 	if err != nil {
-		return err
+		return false, err
 	}
 	if !saved.Exists || !saved.HasRows && !table.Whole {
-		return t.discard(ctx, table.Name)
+		return false, t.discard(ctx, table.Name)
 	}
 	all, err := t.f.target.Count(ctx, table.Name, Stale{}, nil)
 	if err != nil {
-		return err
+		return false, err
 	}
 	table.Rows, table.Uncounted = all.Rows, false
 	t.f.afterCommit(func(ctx context.Context) error { return t.store(ctx, table, true) })
-	return nil
+	return true, nil
 }
 
 // dropEqual removes the saved rows that the copy still has, and describes the rest. If the copy has
 // lost a column, no row is equal.
-func (t *savedTables) dropEqual(ctx context.Context, table guard.SavedTable) (Copy, error) {
-	saved, err := t.f.target.Inspect(ctx, table.Name)
-	if err != nil || !saved.HasRows || table.Whole {
-		return saved, err
-	}
+func (t *savedTables) dropEqual(ctx context.Context, table guard.SavedTable, saved Copy) (Copy, error) {
 	present, err := t.f.target.Inspect(ctx, table.Copy)
 	if err != nil || !present.Exists || len(columnsBeyond(saved, present)) > 0 {
 		return saved, err
