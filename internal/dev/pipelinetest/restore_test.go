@@ -108,6 +108,25 @@ func TestEmptiedSQLCopy(t *testing.T) {
 	}
 }
 
+func TestCopyEmptiedDuringFirstComparison(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	source := postgresDatabase(t, "REPLICATION")
+	r := tableRun{startNode(t), source, newTarget(t, "postgres", source)}
+	r.write("CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int PRIMARY KEY)",
+		"INSERT INTO a VALUES (1); INSERT INTO b SELECT generate_series(1, 5000)")
+	r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], targets: [{url: %q}], verify: {rows_per_second: 20}}",
+		source.url(), r.tg.url))
+	r.wait("copy")
+	r.await("the comparison of table a", func() bool {
+		return slices.ContainsFunc(r.parsedStatus().Tables, func(t api.PipelineTable) bool { return t.Proof != nil })
+	})
+	execute(t, r.tg.sql.db, "TRUNCATE b")
+	if err := r.pipeline("wait", "copy", "--timeout", "10s").Run(); err == nil && len(r.rowsOf("b")) == 0 {
+		t.Fatalf("the wait has succeeded on an empty copy:\n%s", r.status())
+	}
+}
+
 // The sink notices a restore while the node is down, although it has new records to write.
 func TestRestoredTargetWithoutRepairs(t *testing.T) {
 	testkit.Integration(t, "database servers")

@@ -227,7 +227,8 @@ var pipelineShards = []suite{
 			pipelinetest: `
 				TestIncidents TestRandomIncidents TestLostLogIsRepaired TestOversizedRowStopsNoOther TestOlderDumpAsks
 				TestRestoredTarget TestEmptiedSQLCopy TestRestoredTargetWithoutRepairs TestInterruptedChanges
-				TestCopyRecoversWhenItsTriggerIsDropped TestTablesHaveOneOwner TestSinkWithItsStateObeysTheRecord`,
+				TestCopyRecoversWhenItsTriggerIsDropped TestTablesHaveOneOwner TestSinkWithItsStateObeysTheRecord
+				TestCopyEmptiedDuringFirstComparison`,
 		},
 	},
 	{

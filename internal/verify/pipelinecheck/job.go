@@ -113,6 +113,7 @@ func (r *jobRun) compareRoutinely(ctx context.Context, batch control.Batch) {
 			compared = append(compared, p)
 		}
 	}
+	r.service.probeUnknown(ctx, r.pipeline.Spec.Name, compared)
 	r.sweep.identify(ctx, compared)
 	var followUps []func()
 	r.checkpoints = r.service

@@ -100,6 +100,15 @@ func (s *Service) probeCompared(ctx context.Context, pipeline string, p *pair, i
 	}
 }
 
+// probeUnknown stores a first probe of the copies that have none. Their comparison may be hours away.
+func (s *Service) probeUnknown(ctx context.Context, pipeline string, pairs []*pair) {
+	for _, p := range pairs {
+		if ctx.Err() == nil && s.entry(p.id).Probe == nil {
+			s.probeCompared(ctx, pipeline, p, true)
+		}
+	}
+}
+
 // probeCopies probes the streaming copies until the pipeline changes. A worker keeps a connection
 // to each target that has such copies.
 func (w upkeep) probeCopies(ctx context.Context) {

@@ -140,7 +140,7 @@ type entry struct {
 	Indexes uint32 `json:"indexes,omitempty"`
 	// Checkpoint is nil unless a comparison has been interrupted.
 	Checkpoint *checkpoint `json:"checkpoint,omitempty"`
-	// Probe is nil unless the copy is a SQL table that has been compared.
+	// Probe is nil unless the copy is a SQL table whose first comparison has been due.
 	Probe *probe `json:"probe,omitempty"`
 	// Prepared is nil unless a cut-over has been prepared.
 	Prepared *preparation `json:"prepared,omitempty"`
