@@ -79,15 +79,15 @@ func (s *stream) checkLogEnd(ctx context.Context) error {
 	if err := s.snap.Do(ctx, func() { p = s.position() }); err != nil {
 		return err
 	}
+	end, err := s.watch.prober.readEnd(ctx)
+	if err != nil || end.Compare(p.at) >= 0 {
+		return err
+	}
 	c, err := s.set.dial(ctx)
 	if err != nil {
 		return err
 	}
 	defer c.close()
-	end, _, err := c.logEnd(ctx)
-	if err != nil || end.Compare(p.at) >= 0 {
-		return err
-	}
 	// A position of another server proves nothing.
 	if err := s.set.checkNotRestored(ctx, c, s.server, &p); !errors.As(err, new(*purgedError)) {
 		return err
