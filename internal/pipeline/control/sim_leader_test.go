@@ -120,7 +120,7 @@ func (s *sim) commit(changes []Transition) {
 		isKnownWrong := l.found[t.ID].Verdict == Different && after.Kept == Kept{}
 		s.require(!isKnownWrong || after.Phase != Streaming, "a copy that differs is streaming")
 		if after.Order.Writes() && after.Order != t.Before.Order && t.ID.Table != "" {
-			s.checkOrder(Task{t.ID, after})
+			s.checkOrder(Task{ID: t.ID, Copy: after})
 		}
 	}
 }
@@ -222,7 +222,7 @@ func (s *sim) takeResult(r simResult) {
 	}
 	s.commit(l.Apply(Input{Outcome: &o}, s.now, r.id))
 	if next := l.Copy(r.id); isAwaited && next.Order.Action == Repair {
-		l.jobs = append(l.jobs, &simJob{Task: Task{r.id, next}, keys: r.keys, counts: o.Found.Counts})
+		l.jobs = append(l.jobs, &simJob{Task: Task{ID: r.id, Copy: next}, keys: r.keys, counts: o.Found.Counts})
 	}
 }
 
