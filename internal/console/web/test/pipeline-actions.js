@@ -128,7 +128,7 @@ test('the page of a pipeline leads with the action', async (t) => {
 
   await t.test('saved rows are put back', async () => {
     await sql('target', 'INSERT INTO customers (id, email) VALUES (987654322, NULL)')
-    await follow('Incidents')
+    await page.getByRole('link', { name: /^Incidents/ }).click()
     const saved = page.getByRole('region', { name: 'Saved rows' }).getByRole('row').filter({ hasText: 'customers' })
     await saved.getByText(/customers__saved_/).waitFor()
     await arrives('SELECT count(*) FROM customers WHERE id = 987654322', '0')
