@@ -171,6 +171,8 @@ const (
 	CodeUnmaskedCopy Code = "unmasked-copy"
 	// CodeMaskRemoved means that an edit removes the mask of a field that later records can have.
 	CodeMaskRemoved Code = "mask-removed"
+	// CodeSavedRowsDropped means that an edit drops saved rows, because it may hide their values.
+	CodeSavedRowsDropped Code = "saved-rows-dropped"
 	// CodeCheckFailed means that a check could not run, so other problems may be unknown.
 	CodeCheckFailed Code = "check-failed"
 	// CodeStateDamaged means that the stored state of a connector is unreadable or incomplete.

@@ -176,6 +176,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		s.findUndeclared(ctx, p)
 		p.checkSteps(ctx)
 		p.checkRemovedMasks()
+		p.checkSavedRows(s.savedBookOf(c.spec.Name).list())
 		p.checkContextReaders()
 		p.checkContextRelease(s.cluster)
 		p.checkKeysRelease(s.cluster.KnowsContext)

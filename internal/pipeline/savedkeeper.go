@@ -81,9 +81,14 @@ func (k *savedKeeper) noteMasks(o observation, now time.Time) {
 		return
 	}
 	k.checked = o.Index
+	before := h.Masks
 	h.followMasks(o, now)
 	k.board.changeHistory(func(stored *history) { stored.Masks = h.Masks })
-	isOlder := func(e savedEntry) bool { return h.isMaskedSince(e.Target, e.Table, e.BeganUnixMS) }
+	isOlder := func(e savedEntry) bool {
+		former, isKnown := before[e.Target]
+		return isKnown && hidesMore(former, h.Masks[e.Target], e.SavedTable) ||
+			h.isMaskedSince(e.Target, e.Table, e.BeganUnixMS)
+	}
 	k.saved.change(isOlder, func(e *savedEntry) { e.Masked = true })
 	// Nothing can drop the tables in a target that has left the pipeline.
 	k.saved.remove(func(e savedEntry) bool { return o.End(e.Target).Name == "" })

@@ -9,9 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 // Saved rows must not outlast a mask that hides their values. Nobody can tell whether a function or
@@ -68,6 +70,41 @@ func (m maskStep) isWithin(old maskStep) bool {
 	return m.ID == old.ID && !slices.ContainsFunc(old.Approved, isRemoved)
 }
 
+// isFirstList reports whether a step is a table's first list of approved columns. That needs no load,
+// and usually has all columns.
+func (m maskStep) isFirstList(before []maskStep) bool {
+	return m.Approved != nil && !slices.ContainsFunc(before, func(old maskStep) bool { return old.ID == m.ID })
+}
+
+// hidesMore reports whether the masks after an edit may hide values of a saved table that those before
+// it have let pass.
+func hidesMore(before, after []maskStep, saved guard.SavedTable) bool {
+	for _, m := range after {
+		if !matcher(m.Tables...)(saved.Table) || slices.ContainsFunc(before, m.isWithin) {
+			continue
+		}
+		if !m.isFirstList(before) || hasNewNames(m.Approved, strings.Split(saved.Columns, ",")) {
+			return true
+		}
+	}
+	return false
+}
+
+// checkSavedRows warns of the saved rows that an edit drops.
+func (p *planner) checkSavedRows(entries []savedEntry) {
+	for _, e := range entries {
+		if e.Masked || !hidesMore(p.old.masksOf(e.Target), p.next.masksOf(e.Target), e.SavedTable) {
+			continue
+		}
+		p.add(api.SeverityWarning, e.Target, connectors.Finding{
+			Code: connectors.CodeSavedRowsDropped, Table: e.Table,
+			Message: fmt.Sprintf("This edit may hide values of table %s, so Millrace will drop its saved rows in %s "+
+				"(rows: %d).", e.Table, e.Name, e.Rows),
+			Fix: "If you need these rows, copy that table before you apply the edit.",
+		})
+	}
+}
+
 // mayHide is false for a step that only adds columns.
 func (s Step) mayHide() bool {
 	if s.Mapping == "" {
@@ -87,7 +124,7 @@ func (h *history) followMasks(o observation, now time.Time) {
 			m := &masks[i]
 			if at := slices.IndexFunc(before, m.isWithin); at >= 0 {
 				m.AddedUnixMS = before[at].AddedUnixMS
-			} else if isKnown {
+			} else if isKnown && !m.isFirstList(before) {
 				m.AddedUnixMS = now.UnixMilli()
 			}
 			if m.AddedUnixMS > 0 && now.Sub(time.UnixMilli(m.AddedUnixMS)) > maskPatience && o.streamsAll(sink, m.Tables) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
@@ -215,6 +216,7 @@ func (t *savedTables) entry(ctx context.Context, of savedFor, name string) (guar
 		return table, nil
 	}
 	added, others := of.describe(name), 0
+	added.Columns = strings.Join(t.sourceColumns(of.copyName), ",")
 	for _, table := range t.known {
 		if table.Copy == of.copyName && !table.Whole {
 			others++
@@ -225,6 +227,20 @@ func (t *savedTables) entry(ctx context.Context, of savedFor, name string) (guar
 		return guard.SavedTable{}, fmt.Errorf("the copy already has the saved rows of %d incidents", others)
 	}
 	return added, nil
+}
+
+// sourceColumns returns the columns of a copy, without those that a step is known to have added.
+func (t *savedTables) sourceColumns(copyName string) (names []string) {
+	for _, s := range t.f.StatesOf(copyName) {
+		hasIDs := slices.ContainsFunc(s.Layout.Columns, func(c tables.KnownColumn) bool { return c.ID != 0 })
+		for _, c := range s.Layout.Columns {
+			isAdded := hasIDs && c.ID == 0 || IsOwn(c.Name) || c.Name == t.f.Shard
+			if !isAdded && !slices.Contains(names, c.Name) {
+				names = append(names, c.Name)
+			}
+		}
+	}
+	return names
 }
 
 // countAll updates the uncounted tables. That of a running reload must keep its equal rows, because

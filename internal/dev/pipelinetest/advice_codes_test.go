@@ -43,6 +43,7 @@ var codesWithoutCase = map[connectors.Code]string{
 	connectors.CodeUnmaskedInKafka:   onlyInPlans,
 	connectors.CodeUnmaskedCopy:      onlyInPlans,
 	connectors.CodeMaskRemoved:       onlyInPlans,
+	connectors.CodeSavedRowsDropped:  onlyInPlans,
 	connectors.CodeTargetConstraint:  unused,
 	connectors.CodeTargetReadOnly:    unused,
 }

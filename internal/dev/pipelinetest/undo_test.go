@@ -43,13 +43,13 @@ func (r undoRun) edit(keys string) {
 	r.wait("copy")
 }
 
-func (r undoRun) applyAgain() {
+func (r undoRun) applyAgain() (plan string) {
 	r.t.Helper()
 	var targets []string
 	for _, tg := range r.targets {
 		targets = append(targets, fmt.Sprintf("{name: %s, url: %q}", tg.kind, tg.url))
 	}
-	r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], targets: [%s], %s}",
+	return r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], targets: [%s], %s}",
 		r.source.url(), strings.Join(targets, ", "), r.keys))
 }
 
@@ -171,7 +171,9 @@ func (r undoRun) maskDuringQuestion() {
 	r.wait("copy")
 	r.requireStates("confirmed", map[string]int{"*": 100})
 	isSaved := func(tbl table) bool { return strings.Contains(tbl.name, "__saved_") }
-	r.await("the end of the saved rows", func() bool { return !slices.ContainsFunc(r.targets[0].sql.tables(r.t), isSaved) })
+	r.await("the end of the saved rows", func() bool {
+		return !slices.ContainsFunc(r.targets[0].sql.tables(r.t), isSaved)
+	})
 }
 
 // resetLog deletes the binlog of a connected source. MariaDB then sends only heartbeats.
@@ -239,9 +241,14 @@ func (r undoRun) addSecondSource() {
 }
 
 func (r undoRun) removeApprovedColumn() {
-	r.edit("on_new: hold, approved: {public.orders: [id, state]}")
 	r.restoreLastNight()
-	r.edit("on_new: hold, approved: {public.orders: [id]}")
+	r.edit("on_new: hold")
+	r.command("undo", "copy")
+	r.requireStates("after a list with all columns", map[string]int{"paid": 200})
+	r.keys = "on_new: hold, approved: {public.orders: [id]}"
+	if plan := r.applyAgain(); !strings.Contains(plan, "will drop its saved rows") {
+		r.t.Errorf("the plan does not name the saved rows:\n%s", plan)
+	}
 	r.awaitDropped()
 }
 

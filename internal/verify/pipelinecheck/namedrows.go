@@ -87,7 +87,8 @@ func (r result) createdExtra() []namedRows {
 
 // keepRows has the sink note the extra and changed rows of a result as kept.
 func (s *session) keepRows(ctx context.Context, r result) error {
-	return s.askAbout(ctx, r.Sink, r.named, true, func(rows *guard.Rows) guard.Request { return guard.Request{Keep: rows} })
+	keep := func(rows *guard.Rows) guard.Request { return guard.Request{Keep: rows} }
+	return s.askAbout(ctx, r.Sink, r.named, true, keep)
 }
 
 // removeRows has the sink save and delete the rows of createdExtra.
