@@ -193,6 +193,9 @@ func (ed *tableEditor) DropEqual(ctx context.Context, from follow.Destination, c
 	}
 	// With the key beside it, a hash only has to tell two versions of one row apart.
 	digest := keySQL(b.tgt) + ", sipHash64(arrayStringConcat([" + strings.Join(values, ",") + "], ','))"
+	if from.KeysOnly {
+		digest = keySQL(b.tgt)
+	}
 	rows += " AND (" + digest + ") NOT IN (SELECT " + digest + " FROM " + ed.cfg.liveRows(present) + " AND " +
 		hasKeyIn(b.tgt, saved) + ")"
 	next := scratchName(saved)

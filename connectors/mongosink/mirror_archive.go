@@ -168,8 +168,11 @@ func (m *mirror) DropEqual(ctx context.Context, from follow.Destination, copyNam
 		operation("$project", "old", "$$ROOT"),
 		{{Key: "$lookup", Value: lookup}},
 		{{Key: "$unwind", Value: "$now"}},
-		{{Key: "$unset", Value: bson.A{"old." + follow.StampColumn, "now." + follow.StampColumn}}},
-		{{Key: "$match", Value: operation("$expr", "$eq", bson.A{"$old", "$now"})}},
+	}
+	if !from.KeysOnly {
+		equal = append(equal,
+			bson.D{{Key: "$unset", Value: bson.A{"old." + follow.StampColumn, "now." + follow.StampColumn}}},
+			bson.D{{Key: "$match", Value: operation("$expr", "$eq", bson.A{"$old", "$now"})}})
 	}
 	return m.forIDs(ctx, saved, equal, func(ids bson.A) error {
 		_, err := m.db.Collection(saved).DeleteMany(ctx, fieldAmong(idColumn, ids))

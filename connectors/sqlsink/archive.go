@@ -229,6 +229,9 @@ func (t *streamTarget) DropEqual(ctx context.Context, from follow.Destination, c
 	}
 	q, digest := t.dialect.Quote, t.dialect.Digest(p.columns)
 	isEqual := digest + "=(SELECT " + digest + t.sql.fromPartner(saved, copyName, p.key) + ")"
+	if from.KeysOnly {
+		isEqual = t.sql.hasPartner(saved, copyName, p.key)
+	}
 	if len(p.key) == 0 {
 		isEqual = digest + " IN (SELECT digest FROM (SELECT digest, sum(n) AS surplus FROM (SELECT " + digest +
 			" AS digest, 1 AS n FROM " + q(saved) + " UNION ALL SELECT " + digest + ", -1 FROM " + q(copyName) +
