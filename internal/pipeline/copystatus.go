@@ -60,7 +60,8 @@ var questions = map[control.Question]struct{ why, check string }{
 	},
 	control.NewFunction: {
 		"A repair would write old rows through another version of a function.",
-		"Check that the function's present version and settings are right, or roll it back.",
+		"Check that the function's present version and settings are right, or roll it back. That version may " +
+			"hide values, so Millrace may drop the table's saved rows: first copy the rows that you need.",
 	},
 	control.KeptBefore: {
 		"A user has kept rows of the copy, and it has missed changes since. A repair cannot tell the two apart.",

@@ -150,6 +150,13 @@ func (h *history) isMaskedSince(target, table string, unixMS int64) bool {
 	})
 }
 
+// isExplainedByLostLog reports whether a lost log has left so few changed rows that a new version of a
+// function is not their cause. The saved rows may then be the only ones left.
+func isExplainedByLostLog(c control.Copy) bool {
+	changed := c.Repaired.Changed + c.Found.Changed
+	return c.Cause == control.LostLog && c.Found.Exists() && guard.SafeCopyRows(changed) <= c.Found.CopyRows
+}
+
 // noteSavedRows takes the part of some transitions that concerns saved and kept rows. A load or a
 // repair through a new mask or function may itself have saved the values that these hide.
 func (w *watcher) noteSavedRows(changes []control.Transition) {
@@ -163,7 +170,8 @@ func (w *watcher) noteSavedRows(changes []control.Transition) {
 		if !isRewritten {
 			continue
 		}
-		isMasked := before.Version != after.Version && before.Connectors != control.Connectors{}
+		hasNewFunction := before.Version != after.Version && before.Connectors != control.Connectors{}
+		isMasked := hasNewFunction && !isExplainedByLostLog(before)
 		if isReloaded && !isMasked {
 			w.board.locked(func() {
 				isMasked = w.board.history.isMaskedSince(t.ID.Target, t.ID.Table, before.Loads.ReloadedUnixMS)

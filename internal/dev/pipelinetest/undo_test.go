@@ -252,6 +252,27 @@ func (r undoRun) removeApprovedColumn() {
 	r.awaitDropped()
 }
 
+// restoreAfterDeployment has a new version of a function that gives the same rows.
+func (r undoRun) restoreAfterDeployment() {
+	const handler = `
+from millrace import on_change
+@on_change(name="f", deterministic=True)
+def handle(change):
+    return change
+`
+	r.deployPythonText("f", handler, "1")
+	r.edit("steps: [{function: f}], verify: {every: 24h}")
+	r.awaitStatus("copy", "equal as of")
+	r.deployPythonText("f", handler, "2")
+	r.loseLog("DELETE FROM orders WHERE id > 180", "UPDATE orders SET state = 'open' WHERE id <= 10")
+	r.awaitStatus("copy", "another version of a function")
+	r.command("confirm", "copy")
+	r.wait("copy")
+	r.awaitSaved(30)
+	r.command("undo", "copy")
+	r.requireStates("undone", map[string]int{"paid": 200})
+}
+
 // refuseWrites makes the target read-only. None of its tables may be shown as streaming then.
 func (r undoRun) refuseWrites() {
 	admin, name := open(r.t, "pgx", testkit.PostgreSQL(r.t).URL), r.targets[0].sql.name
@@ -293,6 +314,7 @@ func TestUndo(t *testing.T) {
 		"keep-join":   {"postgres", all, undoRun.keepBehindJoin},
 		"two-sources": {"postgres", all[:1], undoRun.addSecondSource},
 		"approved":    {"postgres", all[:1], undoRun.removeApprovedColumn},
+		"deployment":  {"postgres", all[:1], undoRun.restoreAfterDeployment},
 		"read-only":   {"postgres", all[:1], undoRun.refuseWrites},
 		"off":         {"mariadb", all, undoRun.askWithoutSaving},
 	} {
