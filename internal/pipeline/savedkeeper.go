@@ -130,7 +130,30 @@ func (k *savedKeeper) announce(p *Pipeline, now time.Time) {
 	for _, e := range k.saved.change(isNew, func(e *savedEntry) { e.Announced = true }) {
 		message := fmt.Sprintf("Millrace has saved former rows of table %s in %s (rows: %d). To put them back, run %s",
 			e.Table, e.Name, e.Rows, shell.Command("millrace pipeline undo", p.Spec.Name)+" --incident "+e.Incident)
-		k.board.changeHistory(func(h *history) { h.note(api.IncidentRowsSaved, e.Target, e.Table, message, now) })
+		total := describeSavedTotal(p, e.Target, k.saved.show(p))
+		k.board.changeHistory(func(h *history) { h.noteSaved(e, message, total, now) })
+	}
+}
+
+// describeSavedTotal returns the message of an incident that stands for several saved tables.
+func describeSavedTotal(p *Pipeline, target string, all []api.SavedRows) string {
+	var tables, rows int64
+	for _, saved := range all {
+		if saved.Target == target {
+			tables, rows = tables+1, rows+saved.Rows
+		}
+	}
+	return fmt.Sprintf("Millrace has saved former rows (rows: %d, tables: %d). %s names the tables and their incidents",
+		rows, tables, shell.Command("millrace pipeline status", p.Spec.Name))
+}
+
+// noteSaved adds the incident of a saved table. If that joins a recent one, it gets the message total.
+func (h *history) noteSaved(e savedEntry, message, total string, now time.Time) {
+	h.note(api.IncidentRowsSaved, e.Target, e.Table, message, now)
+	for i, x := range h.Incidents {
+		if x.Code == api.IncidentRowsSaved && x.Part == e.Target && x.EndedUnixMS == now.UnixMilli() && x.Count > 1 {
+			h.Incidents[i].Message = total
+		}
 	}
 }
 
