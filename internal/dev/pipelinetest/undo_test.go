@@ -100,6 +100,14 @@ func (r undoRun) awaitDropped() {
 	}
 }
 
+// awaitQuestions waits until each target asks about a number of tables. An answer covers no later question.
+func (r undoRun) awaitQuestions(tables int) {
+	r.t.Helper()
+	r.await(fmt.Sprint(tables, " questions in each target"), func() bool {
+		return strings.Count(string(r.status()), "To keep its rows") == tables*len(r.targets)
+	})
+}
+
 // restoreLastNight loses 20 orders and 10 payments. That is too little for a question.
 func (r undoRun) restoreLastNight() []api.SavedRows {
 	r.t.Helper()
@@ -189,7 +197,7 @@ func (r undoRun) resetLog() {
 func (r undoRun) askWithoutSaving() {
 	r.edit(`verify: {saved_rows: "off"}`)
 	r.loseLog("DELETE FROM orders WHERE id = 200")
-	r.awaitStatus("copy", "pipeline confirm copy")
+	r.awaitQuestions(1)
 	r.requireStates("unanswered", map[string]int{"paid": 200})
 	r.command("confirm", "copy")
 	r.wait("copy")
@@ -206,9 +214,7 @@ func (r undoRun) keepBehindJoin() {
 	r.edit("steps: [" + restoreSteps[2].text + "]")
 	r.loseLog("DELETE FROM orders WHERE id > 100", "UPDATE orders SET state = 'open' WHERE id <= 10",
 		"DELETE FROM typed WHERE g")
-	r.await("two questions in each target", func() bool {
-		return strings.Count(string(r.status()), "To keep its rows") == 2*len(r.targets)
-	})
+	r.awaitQuestions(2)
 	r.command("keep", "copy")
 	r.wait("copy")
 	r.requireStates("kept", map[string]int{"paid": 200})
