@@ -71,10 +71,12 @@ type EffectLog struct {
 	mu      sync.Mutex // guards: tables
 	tables  map[EffectID]*loggedEffect
 	unsaved bool
+	// last is the latest result of a look-up. Consecutive rows mostly belong to one table.
+	last *loggedEffect
 }
 
 type loggedEffect struct {
-	Effect
+	EffectNote
 	isSaved bool
 }
 
@@ -89,9 +91,10 @@ func (l *EffectLog) Restore(notes map[string]json.RawMessage) {
 	AddEffects(stored, notes)
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.last = nil
 	for id, effect := range stored {
 		if id.Function == l.function {
-			l.tables[id] = &loggedEffect{Effect: effect, isSaved: true}
+			l.tables[id] = &loggedEffect{EffectNote: EffectNote{id, effect}, isSaved: true}
 		}
 	}
 }
@@ -104,9 +107,9 @@ func (l *EffectLog) Save(store func([]EffectNote) error) error {
 		return nil
 	}
 	var notes []EffectNote
-	for id, e := range l.tables {
+	for _, e := range l.tables {
 		if !e.isSaved {
-			notes = append(notes, EffectNote{id, e.Effect})
+			notes = append(notes, e.EffectNote)
 		}
 	}
 	if err := store(notes); err != nil {
@@ -121,14 +124,18 @@ func (l *EffectLog) Save(store func([]EffectNote) error) error {
 
 // of returns a table's effect, under the lock. Beyond the limit, nobody stores it, so it is never Whole.
 func (l *EffectLog) of(schema, table string) *loggedEffect {
+	if l.last != nil && l.last.Table == table && l.last.Schema == schema {
+		return l.last
+	}
 	id := EffectID{l.function, schema, table}
 	e := l.tables[id]
 	if e == nil {
-		e = &loggedEffect{isSaved: true}
+		e = &loggedEffect{EffectNote: EffectNote{EffectID: id}, isSaved: true}
 		if len(l.tables) < returnedTablesMax {
 			l.tables[id] = e
 		}
 	}
+	l.last = e
 	return e
 }
 
