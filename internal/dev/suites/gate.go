@@ -52,6 +52,7 @@ var gate = []suite{
 			"internal/dev/sim": all, "internal/dev/archtest": all, "internal/dev/suites": all,
 			"internal/pipeline/control": all, "internal/function/dispatch": all,
 			"connectors/internal/cdc/snapshot": all,
+			"connectors/internal/follow":       "TestSimulation TestSimulationNeedsGateAndDoubts",
 		},
 	},
 	{
