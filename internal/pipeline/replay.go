@@ -3,7 +3,6 @@ package pipeline
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -25,6 +24,21 @@ type replay struct {
 	api.Replay
 	Sink  string  `json:"sink"`
 	Until offsets `json:"until"`
+	// Start is the offset of the requested time. From is lower where a sender had not committed that
+	// offset at the time of the plan. Earlier releases did not store Start.
+	Start offsets `json:"start,omitempty"`
+}
+
+// startFor returns the offsets at which a stopped sender continues. It skips no change that the sender
+// still lacks.
+func (r *replay) startFor(sender Member, committed offsets) offsets {
+	from := offsets{}
+	for topic, planned := range r.From {
+		if slices.Contains(inputTopics(sender), topic) {
+			from[topic] = max(planned, min(r.Start[topic], committed[topic]))
+		}
+	}
+	return from
 }
 
 func (m Member) canReplay() bool { return m.AsTarget().Events && m.AsTarget().NoReplay == "" }
@@ -110,9 +124,14 @@ func (s *Service) rewindSenders(ctx context.Context, p *Pipeline) error {
 		if err := s.cluster.AwaitStop(ctx, m.Name); err != nil {
 			return err
 		}
-		from := maps.Clone(r.From)
-		maps.DeleteFunc(from, func(topic string, _ int64) bool { return !slices.Contains(inputTopics(m), topic) })
-		if err := s.cluster.Rewind(ctx, m.Name, from); err != nil {
+		var committed offsets
+		if r.Start != nil { // the stop commits deliveries that the plan could not see
+			var err error
+			if committed, err = committedBy(ctx, s.cluster, []Member{m}); err != nil {
+				return err
+			}
+		}
+		if err := s.cluster.Rewind(ctx, m.Name, r.startFor(m, committed)); err != nil {
 			return err
 		}
 	}

@@ -70,3 +70,14 @@ func TestFeedsFollowEdits(t *testing.T) {
 		}
 	}
 }
+
+func TestReplayBeginsAtItsTimeUnlessTheSenderLags(t *testing.T) {
+	sender := Member{Config: map[string]string{"topics": "a"}}
+	r := &replay{Start: offsets{"a": 20}}
+	r.From = offsets{"a": 10, "other": 1}
+	for committed, want := range map[int64]int64{10: 10, 15: 15, 30: 20} {
+		if got := r.startFor(sender, offsets{"a": committed}); len(got) != 1 || got["a"] != want {
+			t.Errorf("a sender at %d continues at %v, want %d", committed, got, want)
+		}
+	}
+}

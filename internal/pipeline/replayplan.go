@@ -82,7 +82,9 @@ func planReplay(ctx context.Context, c Cluster, p *Pipeline, sink Member, in api
 	}
 	t := d.target(sink.Part)
 	planner := newReplayPlanner(c, p, t, since, in.AcrossEdits)
-	r := &replay{Replay: api.Replay{Target: sink.Part, From: offsets{}}, Sink: sink.Name, Until: offsets{}}
+	r := &replay{
+		Replay: api.Replay{Target: sink.Part, From: offsets{}}, Sink: sink.Name, Until: offsets{}, Start: offsets{},
+	}
 	if err := planner.place(ctx, c, p.senders(sink), r); err != nil {
 		return nil, fault.New(fault.Unavailable, "Cannot find the start of the replay: %v", err)
 	}
@@ -145,6 +147,7 @@ func (pl *replayPlanner) place(ctx context.Context, c Cluster, senders []Member,
 		if err != nil {
 			return err
 		}
+		r.Start[topic] = start
 		r.From[topic], r.Until[topic] = min(start, at), at // a target that lags must skip nothing
 		if running := pl.feed.Replay; running != nil {
 			r.Until[topic] = max(at, running.Until[topic])
