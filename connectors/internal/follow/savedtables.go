@@ -229,7 +229,7 @@ func (t *savedTables) entry(ctx context.Context, of savedFor, name string) (guar
 	return added, nil
 }
 
-// sourceColumns returns the columns of a copy, without those that a step is known to have added.
+// sourceColumns returns a copy's columns, except known additions of steps.
 func (t *savedTables) sourceColumns(copyName string) (names []string) {
 	for _, s := range t.f.StatesOf(copyName) {
 		hasIDs := slices.ContainsFunc(s.Layout.Columns, func(c tables.KnownColumn) bool { return c.ID != 0 })

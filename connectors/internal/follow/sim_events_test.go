@@ -157,7 +157,7 @@ func (s *simulation) skipChange() {
 func (s *simulation) replaceSink() {
 	s.locked(func() {
 		t := pick(s, s.targets)
-		if t.step.operator != nil {
+		if t.step.HasState() {
 			return
 		}
 		s.note("%s gets a new connector", t.name)

@@ -112,7 +112,7 @@ func (t *simTarget) start() {
 	}
 	t.db.shape = t.follower.Shape
 	t.sim.must(t.follower.Load(t.sim.t.Context()))
-	t.sim.must(t.step.start(t.sim.t.Context()))
+	t.sim.must(t.step.Start(t.sim.t.Context()))
 	for _, call := range t.uncommitted {
 		call()
 	}
@@ -130,7 +130,7 @@ func (t *simTarget) consume() {
 		t.marker = m.marker
 		t.oracle.checkOwed()
 	default:
-		results, err := t.step.apply(t.sim.t.Context(), m.Message)
+		results, err := t.step.Apply(t.sim.t.Context(), m.Message)
 		t.sim.must(err)
 		t.oracle.around(m.isUnbroken, func() {
 			for _, result := range results {

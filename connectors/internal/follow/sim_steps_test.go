@@ -1,25 +1,13 @@
 package follow
 
 import (
-	"context"
-	"errors"
-	"log/slog"
-	"maps"
-	"slices"
 	"strconv"
-	"strings"
 
 	spec "github.com/millrace/millrace/connectors/transform"
-	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/function/keyed"
-	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/worker"
-	"github.com/millrace/millrace/worker/pipe"
-	"github.com/millrace/millrace/worker/runner"
-	"github.com/millrace/millrace/worker/transform"
+	"github.com/millrace/millrace/internal/dev/testkit/steprun"
 )
 
-// This file runs the product's steps for the simulation, and says in plain code what they must give.
+// This file defines the simulation's steps and their expected results.
 
 // stepKind is a step before a target, together with the comparison that is possible behind it.
 type stepKind string
@@ -108,77 +96,10 @@ func (r memoryRow) set(column string, value int64) {
 	}
 }
 
-// simStep is a running step. It is the join.Transaction of its operator.
+// simStep is a running step.
 type simStep struct {
-	kind     stepKind
-	mapping  pipe.Function
-	operator pipe.Operator
-	state    map[string][]byte
-	out      []kafka.Message
-	offset   int64
+	*steprun.Step
+	kind stepKind
 }
 
-// start opens the step again, with the state that it has stored.
-func (s *simStep) start(ctx context.Context) (err error) {
-	switch keys := stepKeys[s.kind]; {
-	case keys == nil || s.mapping != nil:
-	case keys[spec.Mapping] != "":
-		s.mapping, err = worker.OpenMapping(ctx, &api.NodeRun{Name: "step", Config: keys})
-	default:
-		values, _ := spec.Spec().Parse(keys) // it lacks only the topics
-		deps := runner.Deps{Logger: slog.New(slog.DiscardHandler), Progress: &runner.Progress{}, Pipeline: "p"}
-		s.operator, err = transform.NewOperator(values, deps, s)
-	}
-	return err
-}
-
-func (s *simStep) apply(ctx context.Context, m kafka.Message) ([]kafka.Message, error) {
-	s.offset++
-	in := kafka.Fetched{
-		Topic: "stream", Offset: s.offset, TimestampMS: m.TimestampMS, Key: m.Key, Value: m.Value, Headers: m.Headers,
-	}
-	switch {
-	case s.operator != nil:
-		s.out = nil
-		rejected, err := s.operator.Process(ctx, &in)
-		err = errors.Join(rejected, err, s.operator.Flush(ctx))
-		return s.out, err
-	case s.mapping != nil:
-		outcomes, err := pipe.ApplyToRows(ctx, s.mapping, []kafka.Fetched{in})
-		if err != nil {
-			return nil, err
-		}
-		if outcomes[0].Action == pipe.Fail {
-			return nil, errors.New(outcomes[0].Reason)
-		}
-		return pipe.Made(&in, &outcomes[0]), nil
-	}
-	return []kafka.Message{m}, nil
-}
-
-func (s *simStep) Get(key string) []byte                { return s.state[key] }
-func (*simStep) StartedLate(string) bool                { return false }
-func (s *simStep) Checkpoint(ctx context.Context) error { return s.operator.Flush(ctx) }
-func (s *simStep) Spill(ctx context.Context) error      { return s.operator.Flush(ctx) }
-
-func (s *simStep) Put(key string, value []byte) {
-	s.state[key] = value
-	if value == nil {
-		delete(s.state, key)
-	}
-}
-
-func (s *simStep) Scan(prefix, after string, limit int) (found []keyed.Entry) {
-	for key := range maps.Keys(s.state) {
-		if strings.HasPrefix(key, prefix) && key > after {
-			found = append(found, keyed.Entry{Key: key, Value: s.state[key]})
-		}
-	}
-	slices.SortFunc(found, func(a, b keyed.Entry) int { return strings.Compare(a.Key, b.Key) })
-	return found[:min(limit, len(found))]
-}
-
-func (s *simStep) Emit(_ context.Context, m kafka.Message) error {
-	s.out = append(s.out, m)
-	return nil
-}
+func newSimStep(kind stepKind) simStep { return simStep{steprun.New(stepKeys[kind]), kind} }

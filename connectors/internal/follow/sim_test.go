@@ -138,7 +138,7 @@ func (s *simulation) setUp() {
 	}
 	for _, name := range []string{"a", "b"}[:1+s.IntN(2)] {
 		t := &simTarget{
-			sim: s, name: name, step: simStep{kind: pick(s, stepKinds), state: map[string][]byte{}},
+			sim: s, name: name, step: newSimStep(pick(s, stepKinds)),
 			db: &memoryTarget{Tables: map[string]*memoryTable{}}, hasSides: s.IntN(2) == 0, dropsColumns: s.IntN(2) == 0,
 		}
 		t.oracle = oracle{target: t, accepted: map[rowID]bool{}, unnoticed: map[rowID]bool{}}
