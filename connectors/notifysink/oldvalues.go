@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/transform/mapping"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // oldValueMark is the header by which a stream names the columns whose old values are unknown.
@@ -56,19 +57,19 @@ func templatesOf(config map[string]string) []connectors.Template {
 }
 
 func (x *expressions) describe(v configdef.Values) (list []connectors.Template) {
-	add := func(name string, r mapping.Reads) {
+	add := func(name string, u exprcolumns.Usage) {
 		list = append(list, connectors.Template{
-			Name: name, Columns: r.Columns, OldColumns: r.OldColumns, AllOld: r.AllOld,
-			Context: r.Context, ContextMembers: r.ContextMembers,
+			Name: name, Columns: u.Required, OldColumns: u.Old, AllOld: u.AllOld,
+			Context: u.Uses("context"), ContextMembers: u.ContextMembers,
 		})
 	}
 	names := []string{"subject", "text", QuietKey, Body}
 	for i, t := range []*mapping.Template{x.title, x.text, x.key, x.body} {
 		if t != nil {
-			add(names[i], t.Reads())
+			add(names[i], t.Usage())
 		}
 	}
-	add(Condition, mapping.ReadsOf(v.String(Condition)))
+	add(Condition, exprcolumns.Analyze(v.String(Condition)))
 	return list
 }
 
@@ -76,7 +77,7 @@ func (x *expressions) describe(v configdef.Values) (list []connectors.Template) 
 type oldValueCheck struct {
 	tc connectors.TaskContext
 	// reads is the sum of all expressions.
-	reads       mapping.Reads
+	reads       exprcolumns.Usage
 	inCondition bool
 	// logged is false for a table that is reported, and true after an update with old values.
 	logged map[[2]string]bool
@@ -85,8 +86,8 @@ type oldValueCheck struct {
 func newOldValueCheck(tc connectors.TaskContext, templates []connectors.Template) *oldValueCheck {
 	c := &oldValueCheck{tc: tc, logged: map[[2]string]bool{}}
 	for _, t := range templates {
-		c.reads.Columns = append(c.reads.Columns, t.Columns...)
-		c.reads.OldColumns = append(c.reads.OldColumns, t.OldColumns...)
+		c.reads.Required = append(c.reads.Required, t.Columns...)
+		c.reads.Old = append(c.reads.Old, t.OldColumns...)
 		c.reads.AllOld = c.reads.AllOld || t.AllOld
 		if t.Name == Condition {
 			c.inCondition = t.AllOld || len(t.OldColumns) > 0

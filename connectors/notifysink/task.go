@@ -173,7 +173,7 @@ func (t *task) items(ctx context.Context, records []record.Record) ([]item, erro
 		if t.memory.repeats(r.From(), c) {
 			continue
 		}
-		e := newEvent(r, c, t.oldValues.reads.Columns)
+		e := newEvent(r, c, t.oldValues.reads.Required)
 		if t.maxAge > 0 && now.Sub(e.Time) > t.maxAge {
 			t.counts["too.old"]++
 			continue

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // The context of a transaction is a header, which passes no step. So the source leaves out the
@@ -104,8 +105,7 @@ func (d *definition) contextMasks(s source) (masks []contextMask) {
 			if m.IsFilter() {
 				continue
 			}
-			mask.columns, mask.known = mapping.ChangedColumns(step.Mapping)
-			mask.columns = append(mask.columns, m.MaskedColumns()...)
+			mask.columns, mask.known = m.Usage().Changed()
 		}
 		if s.endpoint.Source.Documents && slices.Contains(mask.columns, "doc") { // the context has its members
 			mask.columns, mask.known = nil, false
@@ -169,10 +169,11 @@ func (p *planner) checkContextMask(s source, mask contextMask, columns []string)
 // checkContextReaders checks the mappings and conditions that read the context.
 func (p *planner) checkContextReaders() {
 	for _, step := range everyStep(p.spec) {
-		if !mapping.ReadsContext(step.Mapping) {
+		usage := exprcolumns.Analyze(step.Mapping)
+		if !usage.Uses("context") {
 			continue
 		}
-		p.checkContextReads(step.Label, "The mapping", mapping.ReadsOf(step.Mapping).ContextMembers)
+		p.checkContextReads(step.Label, "The mapping", usage.ContextMembers)
 		copies := func(t target) bool { return !t.endpoint.Target.Events && cmp.Or(step.owner, t.Name) == t.Name }
 		if slices.ContainsFunc(p.targets, copies) {
 			p.add(api.SeverityWarning, step.Label, connectors.Finding{
@@ -183,8 +184,8 @@ func (p *planner) checkContextReaders() {
 		}
 	}
 	for _, t := range p.targets {
-		if mapping.ReadsContext(t.When) {
-			p.checkContextReads(t.Name, "The condition", mapping.ReadsOf(t.When).ContextMembers)
+		if usage := exprcolumns.Analyze(t.When); usage.Uses("context") {
+			p.checkContextReads(t.Name, "The condition", usage.ContextMembers)
 		}
 	}
 }

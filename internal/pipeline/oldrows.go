@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
@@ -56,7 +57,8 @@ func (s Step) readsChangesOf(earlier Step) bool {
 	if s.Mapping == "" {
 		return !s.isOperator()
 	}
-	return mapping.ReadsOf(s.Mapping).NeedsOldValues() || earlier.isOperator() && !mapping.IsDeterministic(s.Mapping)
+	return exprcolumns.Analyze(s.Mapping).NeedsOldValues() ||
+		earlier.isOperator() && !mapping.IsDeterministic(s.Mapping)
 }
 
 // withOldRows returns members whose steps have transform.old.rows, and whether any has lacked it.
@@ -101,7 +103,7 @@ func (o observation) notesOldValues(m Member) bool {
 		}
 	}
 	return !slices.ContainsFunc(o.Spec.Targets, func(t api.PipelineTarget) bool {
-		return nameOf(t) == m.Part && mapping.ReadsOf(t.When).NeedsOldValues()
+		return nameOf(t) == m.Part && exprcolumns.Analyze(t.When).NeedsOldValues()
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // checkCondition checks a target's when. rows has the columns of each table behind the steps.
@@ -15,7 +16,7 @@ func (p *planner) checkCondition(t target, rows [][]mapping.Column) {
 	if t.When == "" {
 		return
 	}
-	p.checkReads(t, rows, "The condition", "when", mapping.ReadsOf(t.When))
+	p.checkReads(t, rows, "The condition", "when", exprcolumns.Analyze(t.When))
 	typePlanner{p, rows}.checkCondition(t)
 	for _, i := range p.tablesFor(t) {
 		p.checkLiterals(t, i, rows[i])
@@ -29,7 +30,8 @@ func (p *planner) checkTemplates(t target, rows [][]mapping.Column) {
 	}
 	for _, x := range t.endpoint.Target.Templates(p.targetConfig(t, nil)) {
 		reader := "The target's " + x.Name
-		p.checkReads(t, rows, reader, x.Name, mapping.Reads{Columns: x.Columns, OldColumns: x.OldColumns, AllOld: x.AllOld})
+		reads := exprcolumns.Usage{Required: x.Columns, Old: x.OldColumns, AllOld: x.AllOld}
+		p.checkReads(t, rows, reader, x.Name, reads)
 		if x.Context {
 			p.checkContextReads(t.Name, reader, x.ContextMembers)
 		}
@@ -38,9 +40,9 @@ func (p *planner) checkTemplates(t target, rows [][]mapping.Column) {
 
 // checkReads checks the columns and old values that the expression in a target's key reads. reader
 // begins a sentence.
-func (p *planner) checkReads(t target, rows [][]mapping.Column, reader, key string, reads mapping.Reads) {
+func (p *planner) checkReads(t target, rows [][]mapping.Column, reader, key string, reads exprcolumns.Usage) {
 	indexes := p.tablesFor(t)
-	for _, column := range reads.Columns {
+	for _, column := range reads.Required {
 		var lacking []string
 		inSource := false
 		for _, i := range indexes {

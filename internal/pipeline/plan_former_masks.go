@@ -7,6 +7,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // A plan sees only a sample of a source's records. Other records can have a field that the sample
@@ -20,7 +21,7 @@ func (p *planner) formerMasks() (names []string) {
 	}
 	for _, step := range everyStep(p.old.Spec) {
 		if m, err := mapping.Compile(step.Mapping, sampleCostMax); err == nil {
-			names = append(names, m.MaskedColumns()...)
+			names = append(names, m.Usage().Masked...)
 		}
 	}
 	slices.Sort(names)
@@ -30,7 +31,7 @@ func (p *planner) formerMasks() (names []string) {
 // checkRemovedMasks warns of each mask that an edit removes while the sample lacks its column.
 func (p *planner) checkRemovedMasks() {
 	for _, name := range p.formerMasks() {
-		names := func(step Step) bool { return slices.Contains(mapping.Mentions(step.Mapping), name) }
+		names := func(step Step) bool { return slices.Contains(exprcolumns.Analyze(step.Mapping).Mentions, name) }
 		has := func(t connectors.SurveyedTable) bool { return hasColumn(sampleRow(t.Table), name) }
 		if slices.ContainsFunc(everyStep(p.spec), names) || slices.ContainsFunc(p.surveyed, has) {
 			continue

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/tabular"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // plannedColumn is a column of the plan's table with that index. An empty name means all columns.
@@ -114,12 +115,7 @@ func (p *planner) maskedBy(step Step, copies []columnCopy) (columns []plannedCol
 	if len(copies) == 0 {
 		return nil
 	}
-	m, err := mapping.Compile(step.Mapping, sampleCostMax)
-	if err != nil {
-		return nil
-	}
-	names, _ := mapping.ChangedColumns(step.Mapping)
-	names = append(names, m.MaskedColumns()...)
+	names, _ := exprcolumns.Analyze(step.Mapping).Changed()
 	selected := matcher(step.Tables...)
 	for i, t := range p.out.Tables {
 		if len(step.Tables) > 0 && !selected(t.Table) {

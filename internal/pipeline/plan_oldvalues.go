@@ -9,11 +9,12 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // oldValueReader is a condition, template, step or target that uses old values.
 type oldValueReader struct {
-	mapping.Reads
+	exprcolumns.Usage
 	part, severity string
 	// need begins a problem's message.
 	need string
@@ -37,7 +38,7 @@ func (p *planner) checkOldValues(r oldValueReader, table int) {
 	for _, step := range r.behind {
 		if root := step.Keys[keyJoinTable]; root != "" && strings.HasSuffix("."+name, "."+root) {
 			gaps = nil // the join has stored the rows
-		} else if gap := p.gapOf(step, r.Reads); gap.cause != "" && step.Applies(name) {
+		} else if gap := p.gapOf(step, r.Usage); gap.cause != "" && step.Applies(name) {
 			gaps = append(gaps, gap)
 		}
 	}
@@ -64,7 +65,7 @@ func (s *Service) findUndeclared(ctx context.Context, p *planner) {
 }
 
 // gapOf returns the zero value if a step gives a reader all its old values.
-func (p *planner) gapOf(step Step, reads mapping.Reads) oldValueGap {
+func (p *planner) gapOf(step Step, reads exprcolumns.Usage) oldValueGap {
 	if p.undeclared[step.Function] {
 		return oldValueGap{
 			"the function of " + step.Label + " is not declared deterministic, and so does not compute them",
@@ -72,14 +73,15 @@ func (p *planner) gapOf(step Step, reads mapping.Reads) oldValueGap {
 				"Otherwise move the step to the targets that need it.",
 		}
 	}
-	if m, err := mapping.Compile(step.Mapping, sampleCostMax); err != nil || !m.OnRows() {
+	m, err := mapping.Compile(step.Mapping, sampleCostMax)
+	if err != nil || !m.OnRows() || m.IsFilter() {
 		return oldValueGap{}
 	}
 	const fix = "Let the mapping compute these columns only from row, key and table."
-	columns, known := mapping.VolatileColumns(step.Mapping)
+	columns := slices.Clone(m.Usage().Volatile)
 	columns = slices.DeleteFunc(columns, func(name string) bool { return !reads.NeedsOld(name) })
 	switch {
-	case !known:
+	case m.Usage().AllVolatile:
 		return oldValueGap{step.Label + " depends on more than the row, and cannot compute them", fix}
 	case len(columns) > 0:
 		return oldValueGap{step.Label + " cannot compute those of " + enumerate(columns), fix}
@@ -91,7 +93,7 @@ func (p *planner) gapOf(step Step, reads mapping.Reads) oldValueGap {
 func (p *planner) checkMappingInput(step Step) {
 	route := (&Pipeline{Spec: p.spec}).Route("", step.owner)
 	r := oldValueReader{
-		Reads: mapping.ReadsOf(step.Mapping), part: step.Label, severity: api.SeverityWarning,
+		Usage: exprcolumns.Analyze(step.Mapping), part: step.Label, severity: api.SeverityWarning,
 		need:   "The expression needs old values",
 		behind: route[:slices.IndexFunc(route, func(s Step) bool { return s.Label == step.Label })],
 	}
@@ -101,8 +103,8 @@ func (p *planner) checkMappingInput(step Step) {
 }
 
 // checkTargetInput checks the old values that a target reads.
-func (p *planner) checkTargetInput(t target, reads mapping.Reads, severity, need string) {
-	r := oldValueReader{Reads: reads, part: t.Name, severity: severity, need: need, behind: p.next.Route("", t.Name)}
+func (p *planner) checkTargetInput(t target, reads exprcolumns.Usage, severity, need string) {
+	r := oldValueReader{Usage: reads, part: t.Name, severity: severity, need: need, behind: p.next.Route("", t.Name)}
 	for _, i := range p.tablesFor(t) {
 		p.checkOldValues(r, i)
 	}
@@ -110,7 +112,7 @@ func (p *planner) checkTargetInput(t target, reads mapping.Reads, severity, need
 
 // checkWholeChanges checks a target that passes on old values, which its receiver may not need.
 func (p *planner) checkWholeChanges(t target) {
-	switch all := (mapping.Reads{AllOld: true}); {
+	switch all := (exprcolumns.Usage{AllOld: true}); {
 	case !t.onlyPassesOldValues():
 	case t.Function != "": // it would repeat its side effect at each update
 		p.checkTargetInput(t, all, api.SeverityWarning, "The function needs old values if it reads changed or before")
@@ -121,5 +123,6 @@ func (p *planner) checkWholeChanges(t target) {
 
 // onlyPassesOldValues reports whether a target gets whole changes, and has no condition on old values.
 func (t target) onlyPassesOldValues() bool {
-	return t.endpoint.Target.Events && t.endpoint.Target.Templates == nil && !mapping.ReadsOf(t.When).NeedsOldValues()
+	return t.endpoint.Target.Events && t.endpoint.Target.Templates == nil &&
+		!exprcolumns.Analyze(t.When).NeedsOldValues()
 }

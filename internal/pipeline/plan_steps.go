@@ -88,7 +88,7 @@ func sameEffect(a, b Step) bool {
 // tryMapping replaces the rows by a step's results, and returns the step's problems.
 func (p *planner) tryMapping(ctx context.Context, step Step, m *mapping.Mapping, rows [][]mapping.Column,
 ) (problems []string) {
-	applies, failed, unused := matcher(step.Tables...), map[string][]string{}, slices.Clone(m.MaskedColumns())
+	applies, failed, unused := matcher(step.Tables...), map[string][]string{}, slices.Clone(m.Usage().Masked)
 	former := p.formerMasks()
 	unused = slices.DeleteFunc(unused, func(name string) bool { return slices.Contains(former, name) })
 	for i, t := range p.out.Tables {
@@ -140,14 +140,14 @@ func hasColumn(row []mapping.Column, name string) bool {
 
 // maskFailure says why a mask would fail or miss its column, or returns "".
 func maskFailure(step api.PipelineStep, m *mapping.Mapping, t *record.Table, before, after []mapping.Column) string {
-	for _, name := range m.MaskedColumns() {
+	for _, name := range m.Usage().Masked {
 		isKey := slices.ContainsFunc(t.RecordKey(), func(at int) bool { return t.Columns[at].Name == name })
 		kept := slices.ContainsFunc(after, func(c mapping.Column) bool { return c.Name == name && c.Origin != nil })
 		switch {
 		case len(step.Tables) > 0 && !hasColumn(before, name):
 			return "there is no column " + name
 		case slices.ContainsFunc(before, func(c mapping.Column) bool {
-			return strings.EqualFold(c.Name, name) && !slices.Contains(m.MaskedColumns(), c.Name)
+			return strings.EqualFold(c.Name, name) && !slices.Contains(m.Usage().Masked, c.Name)
 		}):
 			return "a column differs from " + name + " only in case, and would pass unmasked"
 		case isKey && !kept && !m.UsesOp():

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // typePlanner checks expressions against the types of the sources' columns.
@@ -125,7 +126,7 @@ func effectsOf(steps []Step) (effects []mappingEffect) {
 		case err == nil && m.IsFilter():
 			effect.known = true
 		default:
-			effect.changed, effect.known = mapping.ChangedColumns(step.Mapping)
+			effect.changed, effect.known = exprcolumns.Analyze(step.Mapping).Changed()
 		}
 		effects = append(effects, effect)
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 )
@@ -110,7 +110,7 @@ func (s Step) mayHide() bool {
 	if s.Mapping == "" {
 		return !s.isOperator()
 	}
-	changed, known := mapping.ChangedColumns(s.Mapping)
+	changed, known := exprcolumns.Analyze(s.Mapping).Changed()
 	return !known || len(changed) > 0
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
@@ -118,8 +119,8 @@ func (d *definition) reloadColumns() string {
 func usedColumns(step api.PipelineStep) string {
 	switch {
 	case step.Mapping != "":
-		names, all := mapping.UsedColumns(step.Mapping)
-		return columnsOf(step.Tables, names, all)
+		usage := exprcolumns.Analyze(step.Mapping)
+		return columnsOf(step.Tables, usage.Mentions, usage.UsesAll || usage.Uses("value"))
 	case step.Sum != nil:
 		return columnsOf([]string{step.Sum.Table}, slices.Concat(step.Sum.By, step.Sum.Columns), false)
 	case step.Join != nil:

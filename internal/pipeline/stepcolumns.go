@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/tabular"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // withStepColumns returns members whose sources of records know the columns that steps read, and
@@ -113,28 +114,24 @@ func operatorUses(step Step) (uses []tabular.Use) {
 var branchesByType = regexp.MustCompile(`(^|[^.\w])(table\b|type\()`)
 
 func (f *useFinder) expressionUse(tables, expression string) tabular.Use {
-	operands := mapping.Operands(expression)
-	names, all := mapping.UsedColumns(expression)
-	use := tabular.Use{
-		Tables: tables, All: all, Columns: slices.Sorted(maps.Keys(operands)), Compared: map[string]string{},
-		Required: mapping.ReadsOf(expression).Columns,
+	usage := exprcolumns.Analyze(expression)
+	use := tabular.Use{Tables: tables, All: usage.UsesAll, Columns: usage.Read, Compared: map[string]string{}}
+	if usage.Uses("value") { // a record mapping gets messages, whose values need not have the columns' types
+		f.opaque = true
+		return tabular.Use{Tables: tables, All: true, BuildsRow: true}
 	}
-	for name, constants := range operands {
+	isMasked := func(name string) bool { return slices.Contains(usage.Masked, name) }
+	use.Required = slices.DeleteFunc(usage.Required, isMasked) // a mask has its own check of renames
+	for name, constants := range usage.Compared {
 		isOriginal := !f.opaque && !slices.Contains(f.edited, name)
 		if typ := tabular.ConstantType(constants); typ != "" && isOriginal && !branchesByType.MatchString(expression) {
 			use.Compared[name] = typ
 		}
 	}
 	if m, err := mapping.Compile(expression, sampleCostMax); err == nil && !m.IsFilter() {
-		f.edited, f.opaque = slices.Concat(f.edited, names), f.opaque || all
-		use.Edited, use.BuildsRow = mapping.EditedColumns(expression)
-		use.Edited = append(use.Edited, use.Columns...)
-		slices.Sort(use.Edited)
-		use.Edited = slices.Compact(use.Edited)
-		// A mask has its own check of renames.
-		use.Required = slices.DeleteFunc(use.Required, func(name string) bool {
-			return slices.Contains(m.MaskedColumns(), name)
-		})
+		f.edited, f.opaque = slices.Concat(f.edited, usage.Mentions), f.opaque || usage.UsesAll
+		use.Edited = slices.Compact(slices.Sorted(slices.Values(append(usage.Written(), usage.Read...))))
+		use.BuildsRow = usage.BuildsRow || usage.EditsUnnamed
 	}
 	return use
 }

@@ -65,17 +65,17 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 		if err != nil {
 			return nil, err
 		}
-		e.used, e.readsAll = mapping.UsedColumns(e.text)
+		e.used, e.readsAll = m.Usage().Mentions, m.Usage().UsesAll
 		e.columns.store = columns
 		e.columns.store.share(codec)
 		e.changes = &changeRunner{
 			codec: codec, options: &transformv1.ChangeOptions{Deletes: v.Bool(spec.MappingDeletes) || m.UsesOp()},
 			output: outputOf(v), enableDeletes: "set " + spec.MappingDeletes + "=true (deletes=true in a source or sink)",
-			isMapping: true, ignoresBefore: !mapping.ReadsOf(e.text).NeedsOldValues(),
+			isMapping: true, ignoresBefore: !m.Usage().NeedsOldValues(),
 			oldRows: oldRowsOfMapping(v.String(spec.OldRows), e),
 		}
 		if v.String(spec.Tables) != "" { // otherwise most tables lack the columns
-			e.changes.masked = m.MaskedColumns()
+			e.changes.masked = m.Usage().Masked
 		}
 		return e, nil
 	}
@@ -89,7 +89,7 @@ func (e *expression) TakesDrafts() bool { return e.changes != nil }
 
 // NamedColumns implements pipe.ColumnNamer.
 func (e *expression) NamedColumns(string) (columns []string, ok bool) {
-	return mapping.Mentions(e.text), true
+	return e.mapping.Usage().Mentions, true
 }
 
 // AcceptsRename implements pipe.RenameAcceptor. It counts only for a rename that a source has guessed.

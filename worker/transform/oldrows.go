@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
@@ -55,14 +54,14 @@ func oldRowsOfMapping(tables string, e *expression) *oldRowPolicy {
 	if p == nil {
 		return nil
 	}
-	volatile, known := mapping.VolatileColumns(e.text)
-	if !known {
+	usage := e.mapping.Usage()
+	if usage.AllVolatile && !e.mapping.IsFilter() {
 		return nil
 	}
-	p.deterministic, p.volatile, p.used, p.readsAll = mapping.IsDeterministic(e.text), volatile, e.used, e.readsAll
-	if reads := mapping.ReadsOf(e.text); e.mapping.IsFilter() {
-		p.selectsChanges = reads.NeedsOldValues()
-		p.ignoresRows = !reads.Values && (!p.deterministic || e.mapping.UsesOp())
+	p.deterministic, p.volatile, p.used, p.readsAll = usage.Stable, usage.Volatile, e.used, e.readsAll
+	if e.mapping.IsFilter() {
+		p.selectsChanges = usage.NeedsOldValues()
+		p.ignoresRows = !usage.ReadsValues() && (!p.deterministic || e.mapping.UsesOp())
 	}
 	return p
 }

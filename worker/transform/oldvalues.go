@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -52,13 +53,13 @@ type oldValueWatch struct {
 	deps runner.Deps
 	// reader begins the finding.
 	reader   string
-	reads    mapping.Reads
+	reads    exprcolumns.Usage
 	reported map[[2]string]bool
 }
 
 func newOldValueWatch(d runner.Deps, when string) *oldValueWatch {
 	w := &oldValueWatch{
-		deps: d, reader: "The condition needs", reads: mapping.ReadsOf(when), reported: map[[2]string]bool{},
+		deps: d, reader: "The condition needs", reads: exprcolumns.Analyze(when), reported: map[[2]string]bool{},
 	}
 	e := connectors.EndpointOf(d.Config[config.ConnectorClass])
 	hasTemplates := e != nil && e.Target != nil && e.Target.Templates != nil // such a sink reports its own needs

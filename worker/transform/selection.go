@@ -46,7 +46,7 @@ func (s *selection) NamedColumns(string) (columns []string, ok bool) {
 	if s.when == nil {
 		return nil, true
 	}
-	return s.when.Columns, true
+	return s.when.Usage().Read, true
 }
 
 // Close implements pipe.Function.

@@ -11,6 +11,8 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
+
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // Any transaction can lack its context. So a missing member of the variable context is null, at any
@@ -27,27 +29,6 @@ var memberOrNull = cel.Function(memberOrNullName, cel.Overload("member_or_null",
 		}
 		return types.NullValue
 	})))
-
-// ReadsContext reports whether an expression reads the context of transactions.
-func ReadsContext(text string) bool {
-	root := parseText(text)
-	if root == nil {
-		return false
-	}
-	var named, shadowed bool
-	ast.PreOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
-		named = named || e.AsIdent() == contextName
-		call := e.AsCall()
-		if slices.Contains(binders, call.FunctionName()) && len(call.Args()) > 1 {
-			variables := call.Args()[:len(call.Args())-1]
-			shadowed = shadowed || slices.ContainsFunc(variables, func(v ast.Expr) bool { return v.AsIdent() == contextName })
-		}
-	}))
-	return named && !shadowed
-}
-
-// binders are the macros that declare a variable, which may have the name context.
-var binders = []string{"bind", "rows", "map", "filter", "all", "exists", "exists_one"}
 
 // contextOrEmpty returns the JSON of the variable context.
 func contextOrEmpty(context []byte) []byte {
@@ -84,7 +65,7 @@ func memberAccess(e ast.Expr) (of ast.Expr, name string) {
 		return member.Operand(), member.FieldName()
 	}
 	if call := e.AsCall(); call.FunctionName() == operators.Index {
-		if name, ok := constantText(call.Args()[1]); ok {
+		if name, ok := exprcolumns.ConstantText(call.Args()[1]); ok {
 			return call.Args()[0], name
 		}
 	}

@@ -1,6 +1,10 @@
 package mapping
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/millrace/millrace/internal/function/exprcolumns"
+)
 
 func TestContextInExpressions(t *testing.T) {
 	const given = `{"user":"batch","job":{"id":7},"dry":true}`
@@ -27,7 +31,7 @@ func TestContextInExpressions(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", c.text, err)
 		}
-		if !ReadsContext(c.text) || IsDeterministic(c.text) {
+		if !filter.UsesContext() || IsDeterministic(c.text) {
 			t.Errorf("%s does not count as a reader of the context", c.text)
 		}
 		for context, want := range map[string]bool{given: c.with, "": c.without} {
@@ -42,7 +46,7 @@ func TestContextInExpressions(t *testing.T) {
 		}
 	}
 	for _, text := range []string{`row.context == 'context'`, `row.tags.exists(context, context == 'a')`} {
-		if ReadsContext(text) || !IsDeterministic(text) {
+		if exprcolumns.Analyze(text).Uses("context") || !IsDeterministic(text) {
 			t.Errorf("%s counts as a reader of the context", text)
 		}
 	}

@@ -1,6 +1,13 @@
 package mapping
 
-import "testing"
+import (
+	"slices"
+	"testing"
+
+	"cel.dev/cel-go/cel"
+
+	"github.com/millrace/millrace/internal/function/exprcolumns"
+)
 
 func TestIsDeterministic(t *testing.T) {
 	for text, want := range map[string]bool{
@@ -22,6 +29,22 @@ func TestIsDeterministic(t *testing.T) {
 	} {
 		if IsDeterministic(text) != want {
 			t.Errorf("%s: want %v", text, want)
+		}
+	}
+}
+
+// A variable that the analysis does not know would count as a constant.
+func TestUsageKnowsAllVariables(t *testing.T) {
+	for _, environment := range []func() (*cel.Env, error){language, rowLanguage} {
+		env, err := environment()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, v := range env.Variables() {
+			isName := v.Type().TypeName() != "type" && v.Name() != guardName
+			if isName && !slices.Contains(exprcolumns.Analyze(v.Name()).Variables, v.Name()) {
+				t.Errorf("exprcolumns does not know the variable %s", v.Name())
+			}
 		}
 	}
 }

@@ -3,12 +3,10 @@ package mapping
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"unicode"
 
 	"cel.dev/cel-go/common"
-	"cel.dev/cel-go/common/ast"
 )
 
 // ErrNotARow is in the error of ApplyRow if the mapping returns a single value.
@@ -26,21 +24,6 @@ func (e *MissingColumnError) Error() string { return e.cause.Error() }
 
 // Unwrap returns CEL's error.
 func (e *MissingColumnError) Unwrap() error { return e.cause }
-
-// requiredColumns returns each NAME of row.NAME that the expression does not test with has(…).
-func requiredColumns(root ast.Expr) []string {
-	var read, tested []string
-	ast.PreOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
-		switch s := e.AsSelect(); {
-		case e.Kind() != ast.SelectKind || s.Operand().AsIdent() != "row":
-		case s.IsTestOnly():
-			tested = append(tested, s.FieldName())
-		default:
-			read = append(read, s.FieldName())
-		}
-	}))
-	return slices.DeleteFunc(read, func(name string) bool { return slices.Contains(tested, name) })
-}
 
 // lookalike explains an error at a character that editors, web pages and input methods put in the
 // place of a plain one. It returns "" for other characters.

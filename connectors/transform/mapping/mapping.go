@@ -18,6 +18,8 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 	"cel.dev/cel-go/interpreter"
+
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // Record is what an expression sees. Its slices are read while Apply runs, and parts of them may be in what it returns.
@@ -75,9 +77,9 @@ type Mapping struct {
 	// uncountedBytes. It is nil if their size does not bound the steps.
 	uncounted      cel.Program
 	uncountedBytes int
-	// These describe a row mapping.
+	// rows is true for a row mapping, and the other flags describe one.
 	rows, usesOp, usesChanged, usesKey, usesContext, filter bool
-	masked, required                                        *[]string // pointers keep Mapping comparable
+	usage                                                   *exprcolumns.Usage // a pointer keeps Mapping comparable
 }
 
 var language = sync.OnceValues(func() (*cel.Env, error) {
@@ -120,7 +122,7 @@ func Compile(text string, costMax uint64) (*Mapping, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Mapping{program: p}, nil
+	return &Mapping{program: p, usage: new(exprcolumns.Analyze(text))}, nil
 }
 
 func check(env *cel.Env, text string) (*cel.Ast, error) {

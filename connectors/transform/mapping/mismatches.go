@@ -10,6 +10,8 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
+
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // Mismatch is a function or operator that gets a value of the wrong type.
@@ -35,7 +37,7 @@ func NewTypeCheck(text string) TypeCheck {
 	if err != nil {
 		return TypeCheck{}
 	}
-	return TypeCheck{parseText(text), env.Functions()}
+	return TypeCheck{exprcolumns.Parse(text), env.Functions()}
 }
 
 // Mismatches checks one table. examples has a Column.Value of each column whose type is known.
@@ -144,7 +146,7 @@ func (c *typeChecker) inferCall(call ast.CallExpr, decisive bool) types.Kind {
 	operands := make([]operand, len(args))
 	for i, arg := range args {
 		if name == "change" && i == 2 { // it ignores the error if the table lacks the column
-			column, _ := constantText(args[1])
+			column, _ := exprcolumns.ConstantText(args[1])
 			_, exists := c.examples[column]
 			isLazy = !exists
 		}
@@ -170,7 +172,7 @@ func (c *typeChecker) checkOperator(name string, a, b operand, decisive bool) ty
 		Cause: fmt.Sprintf("%s cannot combine %s with %s", symbol, a.describe(), b.describe()),
 		Fix:   "Convert one side with int(…), double(…), string(…) or timestamp(…).",
 		// A decimal of more than exactDigits digits can be an integer.
-		Fails: decisive && name != operators.Modulo, Compares: slices.Contains(comparisons, name),
+		Fails: decisive && name != operators.Modulo, Compares: exprcolumns.IsComparison(name),
 	}
 	apply := rowOperators[name]
 	if apply == nil { // scalars can be equal only if they have an order
@@ -221,4 +223,16 @@ func firstMisfit(wanted []*types.Type, operands []operand) int {
 		}
 	}
 	return -1
+}
+
+// accessedColumn returns the x of row.x and row["x"], or "".
+func accessedColumn(e ast.Expr) string {
+	of, name := exprcolumns.NamedMember(e)
+	if of == nil || e.AsCall().FunctionName() == operators.In {
+		return ""
+	}
+	if !slices.Contains([]string{"row", "after", "before", "key"}, of.AsIdent()) {
+		return ""
+	}
+	return name
 }

@@ -8,6 +8,8 @@ import (
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common"
+
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // sqlHabits has the advice for each word or operator of SQL that CEL lacks.
@@ -40,7 +42,7 @@ var sqlList = regexp.MustCompile(`^\s*\([^()\[\]]*,`)
 // sqlHabitIssues returns advice on the SQL in an expression that has issues. It returns these
 // issues if SQL has not caused them.
 func sqlHabitIssues(text string, issues *cel.Issues) *cel.Issues {
-	source, parses := common.NewTextSource(text), parseText(text) != nil
+	source, parses := common.NewTextSource(text), exprcolumns.Parse(text) != nil
 	found, seen := common.NewErrors(source), map[string]bool{}
 	for _, span := range habitTokens.FindAllStringIndex(text, -1) {
 		token, rest := text[span[0]:span[1]], text[span[1]:]

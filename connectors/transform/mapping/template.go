@@ -94,9 +94,6 @@ func (t *Template) RenderPartial(ctx context.Context, values []byte) (string, er
 	return render(ctx, t.partial, values)
 }
 
-// Reads returns the columns that the template reads.
-func (t *Template) Reads() Reads { return ReadsOf(t.expression) }
-
 func render(ctx context.Context, p cel.Program, values []byte) (string, error) {
 	v, err := evaluate(ctx, p, members(values), "the template needs too many steps")
 	if err != nil {

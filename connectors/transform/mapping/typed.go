@@ -12,11 +12,12 @@ import (
 	"time"
 
 	"cel.dev/cel-go/cel"
-	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 	"cel.dev/cel-go/interpreter"
+
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // Change is the input of a row mapping: an expression that uses a variable such as row or op.
@@ -82,20 +83,17 @@ func compileRows(text string, costMax uint64) (*Mapping, error) {
 	default:
 		return nil, fmt.Errorf("the expression returns a %s; it must return a row, true or false", t)
 	}
-	m := &Mapping{rows: true, filter: checked.OutputType().Kind() == cel.BoolKind, usesContext: ReadsContext(text)}
-	ast.PreOrderVisit(checked.NativeRep().Expr(), ast.NewExprVisitor(func(e ast.Expr) {
-		m.usesOp = m.usesOp || e.Kind() == ast.IdentKind && e.AsIdent() == "op"
-		m.usesChanged = m.usesChanged || e.Kind() == ast.IdentKind && e.AsIdent() == "changed"
-		m.usesKey = m.usesKey || e.Kind() == ast.IdentKind && e.AsIdent() == "key"
-	}))
+	usage := exprcolumns.Analyze(text)
+	m := &Mapping{
+		rows: true, filter: checked.OutputType().Kind() == cel.BoolKind, usage: &usage, usesOp: usage.Uses("op"),
+		usesChanged: usage.Uses("changed"), usesKey: usage.Uses("key"), usesContext: usage.Uses(contextName),
+	}
 	if m.uncountedBytes = bytesWithinCost(checked.NativeRep().Expr(), text, costMax); m.uncountedBytes > 0 {
 		m.uncounted, err = env.Program(checked, cel.CustomDecoratorV2(withRowOperators), cel.EvalOptions(cel.OptOptimize))
 		if err != nil {
 			return nil, err
 		}
 	}
-	m.required = new(requiredColumns(checked.NativeRep().Expr()))
-	m.masked = new(maskedColumns(checked.NativeRep().Expr()))
 	m.program, err = program(env, checked, costMax, cel.CustomDecoratorV2(withRowOperators))
 	return m, err
 }
@@ -136,7 +134,7 @@ func (m *Mapping) AppendRow(ctx context.Context, dst []Column, c *Change) (_ Act
 		v, err = evaluate(ctx, m.program, vars, "the mapping needs more steps than transform.mapping.cost.max")
 	}
 	switch given, _ := vars.row.(*object); {
-	case err != nil && given != nil && m.required != nil && slices.Contains(*m.required, given.missed):
+	case err != nil && given != nil && slices.Contains(m.usage.Required, given.missed):
 		return 0, nil, &MissingColumnError{Column: given.missed, cause: err}
 	case err != nil:
 		return 0, nil, err

@@ -11,6 +11,8 @@ import (
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
+
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // whenCostMax bounds the steps of one evaluation.
@@ -21,9 +23,13 @@ type When struct {
 	condition *Condition
 	// ReadsBefore is true if it reads before, and NeedsOldValues if it reads before or changed.
 	ReadsBefore, NeedsOldValues bool
-	// Columns is the result of WhenColumns.
+	// Columns are the columns that it requires.
 	Columns []string
+	usage   exprcolumns.Usage
 }
+
+// Usage describes the use that the condition makes of columns. The caller must not change its lists.
+func (w *When) Usage() exprcolumns.Usage { return w.usage }
 
 // WhenInput has the variables of a When. Row and Before are JSON objects.
 type WhenInput struct {
@@ -53,10 +59,12 @@ func CompileWhen(text string) (*When, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &When{condition: condition, Columns: WhenColumns(text)}
-	ast.PreOrderVisit(parseText(text), ast.NewExprVisitor(func(e ast.Expr) {
-		w.ReadsBefore = w.ReadsBefore || e.AsIdent() == "before"
-		w.NeedsOldValues = w.NeedsOldValues || w.ReadsBefore || e.AsIdent() == "changed"
+	usage := exprcolumns.Analyze(text)
+	w := &When{
+		condition: condition, usage: usage, Columns: usage.Required,
+		ReadsBefore: usage.Uses("before"), NeedsOldValues: usage.NeedsOldValues(),
+	}
+	ast.PreOrderVisit(exprcolumns.Parse(text), ast.NewExprVisitor(func(e ast.Expr) {
 		if call := e.AsCall(); call.FunctionName() == "_==_" || call.FunctionName() == "_!=_" {
 			err = cmp.Or(err, checkValue(call.Args()[0], call.Args()[1]), checkValue(call.Args()[1], call.Args()[0]))
 		}
@@ -73,7 +81,7 @@ var whenValues = map[string][]string{"op": {"insert", "update", "delete"}, "orig
 // checkValue refuses the comparison of a variable with a text that it never has.
 func checkValue(variable, value ast.Expr) error {
 	values := whenValues[variable.AsIdent()]
-	if text, ok := constantText(value); ok && values != nil && !slices.Contains(values, text) {
+	if text, ok := exprcolumns.ConstantText(value); ok && values != nil && !slices.Contains(values, text) {
 		return fmt.Errorf("%s is never %q, but one of %s", variable.AsIdent(), text, strings.Join(values, ", "))
 	}
 	return nil
@@ -96,27 +104,6 @@ func (w *When) Selects(ctx context.Context, in *WhenInput) (bool, error) {
 	return selected, err
 }
 
-// WhenColumns returns the columns that a condition names as row.NAME, before.NAME or 'NAME' in
-// changed. It omits the columns that the condition tests with has.
-func WhenColumns(text string) (columns []string) {
-	optional := map[int64]bool{}
-	ast.PreOrderVisit(parseText(text), ast.NewExprVisitor(func(e ast.Expr) {
-		switch call, member := e.AsCall(), e.AsSelect(); {
-		case call.FunctionName() == "has" && len(call.Args()) == 1:
-			optional[call.Args()[0].ID()] = true
-		case call.FunctionName() == "@in" && call.Args()[1].AsIdent() == "changed":
-			if name, ok := constantText(call.Args()[0]); ok {
-				columns = append(columns, name)
-			}
-		case e.Kind() == ast.SelectKind && !optional[e.ID()]:
-			if of := member.Operand().AsIdent(); of == "row" || of == "before" {
-				columns = append(columns, member.FieldName())
-			}
-		}
-	}))
-	return columns
-}
-
 // Literal is a constant with which a condition compares row.COLUMN.
 type Literal struct {
 	Column string
@@ -131,7 +118,7 @@ func WhenLiterals(text string) (list []Literal) {
 			list = append(list, Literal{member.FieldName(), value})
 		}
 	}
-	whole := parseText(text)
+	whole := exprcolumns.Parse(text)
 	add(whole, true)
 	ast.PreOrderVisit(whole, ast.NewExprVisitor(func(e ast.Expr) {
 		call := e.AsCall()

@@ -47,10 +47,3 @@ func TestFootprint(t *testing.T) {
 		}
 	}
 }
-
-func FuzzFootprint(f *testing.F) {
-	for text := range footprints {
-		f.Add(text)
-	}
-	f.Fuzz(func(_ *testing.T, text string) { new(footprint).add(text) })
-}

@@ -254,7 +254,7 @@ func (r *Route) prepare(ctx context.Context, s *step) {
 	s.prepared = true
 	text, onRows := s.Keys[transform.Mapping], true
 	if m, err := mapping.Compile(text, 1); text != "" && err == nil {
-		s.changes, s.known = mapping.ChangedColumns(text)
+		s.changes, s.known = m.Usage().Changed()
 		s.known, onRows = s.known || m.IsFilter(), m.OnRows()
 		s.keepsKeys = onRows && !m.UsesOp() && !strings.EqualFold(s.Keys[transform.MappingDeletes], "true")
 		if !r.engine.Preview && !mapping.IsDeterministic(text) {
