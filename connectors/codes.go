@@ -152,8 +152,8 @@ const (
 	CodeInvalidConfig Code = "invalid-config"
 	// CodeNoEffect means that a setting or a URL's parameter has no effect.
 	CodeNoEffect Code = "no-effect"
-	// CodeNoMatch means that a pattern matches no table, or differs from a table's name only in
-	// case.
+	// CodeNoMatch means that a pattern or name matches no table or column, or differs from a
+	// table's name only in case.
 	CodeNoMatch Code = "no-match"
 	// CodeStepFails means that a step cannot process the rows of a table.
 	CodeStepFails Code = "step-fails"

@@ -132,7 +132,7 @@ func (p *planner) checkContextSource(m Member, survey *connectors.Survey) {
 		shape.columns = survey.ContextColumns
 	}
 	p.contexts = append(p.contexts, shape)
-	p.checkContextExclude(s, shape)
+	p.checkContextExclude(s, shape, survey.ContextColumns)
 	for _, mask := range p.contextMasks(s) {
 		p.checkContextMask(s, mask, survey.ContextColumns)
 	}

@@ -47,13 +47,13 @@ func TestContextAndSteps(t *testing.T) {
 		{table, `mapping: '!has(context._incomplete) && size(context) > 0'`, "", ""},
 		{", context: {table: who, exclude: [Email]}", `mapping: 'has(context.email)'`, "Email", "error no-match"},
 		{", context: {table: who, exclude: [emal]}", `mapping: 'true'`, "emal", "error no-match"},
-		{", context: {table: who, prefix: p, exclude: [pin]}", `mapping: 'has(context.any)'`, "pin", ""},
+		{", context: {table: who, prefix: p, exclude: [pin]}", `mapping: 'has(context.any)'`, "pin", "warning no-match"},
 		{", context: {prefix: p, exclude: [user.pin]}", `mapping: 'true'`, "user.pin", "warning no-match"},
 		{"", `mapping: 'context.user != "batch"'`, "", "error no-context"},
 	} {
 		d := defined(t, mustParse(t, fmt.Sprintf("pipeline: p\nsources: [{url: 'postgres://u@db/s'%s}]\nsteps: [{%s}]\n"+
 			"targets: [{url: 'audit:///log'}]", c.context, c.step)))
-		p := planner{change: &change{definition: d}, out: &api.PipelinePlan{}}
+		p := planner{change: &change{definition: d, old: &Pipeline{}}, out: &api.PipelinePlan{}}
 		p.checkContextSource(Member{Part: api.RoleSource}, &connectors.Survey{ContextColumns: []string{"user", "email"}})
 		p.checkContextReaders()
 		problems := ""

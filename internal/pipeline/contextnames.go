@@ -29,24 +29,31 @@ func containsFold(names []string, name string) bool {
 	return slices.ContainsFunc(names, func(other string) bool { return strings.EqualFold(name, other) })
 }
 
-// checkContextExclude refuses a name that excludes nothing, because the intended value would stay visible.
-func (p *planner) checkContextExclude(s source, shape contextShape) {
-	for _, name := range s.Context.Exclude {
-		switch {
-		case shape.columns != nil && !containsFold(shape.columns, name):
-			p.add(api.SeverityError, s.Name, connectors.Finding{
-				Code:    connectors.CodeNoMatch,
-				Message: fmt.Sprintf("context.exclude names %q, which is no column of table %s.", name, s.contextTable()),
-				Fix:     "Correct or remove the name. The columns are " + enumerate(shape.columns) + ".",
-			})
-		case shape.columns == nil && strings.Contains(name, "."):
-			p.add(api.SeverityWarning, s.Name, connectors.Finding{
-				Code:    connectors.CodeNoMatch,
-				Message: fmt.Sprintf("context.exclude takes %q as one name, and leaves nested members visible.", name),
-				Fix:     "To hide a nested member, exclude the top-level member that contains it.",
-			})
-		}
+// checkContextExclude checks the names in context.exclude. columns are those of the context table.
+func (p *planner) checkContextExclude(s source, shape contextShape, columns []string) {
+	l := hidingList{
+		part: s.Name, subject: "context.exclude names", existing: columns, matcher: matchesFold,
+		absence: "table " + s.contextTable() + " has no such column",
+		advice:  "Correct or remove the name. The columns are " + enumerate(columns) + ".",
 	}
+	if stored := p.storedSource(s.Name).Context; stored != nil && stored.Table == s.Context.Table {
+		l.stored = stored.Exclude
+	}
+	if shape.columns == nil {
+		l.unlisted = "messages and documents have no fixed members"
+	}
+	for _, name := range s.Context.Exclude {
+		if shape.columns != nil || !strings.Contains(name, ".") {
+			l.names = append(l.names, name)
+			continue
+		}
+		p.add(api.SeverityWarning, s.Name, connectors.Finding{
+			Code:    connectors.CodeNoMatch,
+			Message: fmt.Sprintf("context.exclude takes %q as one name, and leaves nested members visible.", name),
+			Fix:     "To hide a nested member, exclude the top-level member that contains it.",
+		})
+	}
+	p.checkHiding(l)
 }
 
 // checkContextReads refuses a reader of members that no source provides. reader begins a sentence.

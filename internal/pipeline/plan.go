@@ -398,7 +398,12 @@ func enumerate(names []string) string {
 // the table pass unmasked.
 func (p *planner) checkPatterns() {
 	fields := fieldsOfParts(p.spec)
-	check := func(severity, part, field string, patterns ...string) {
+	var tableNames []string
+	for _, t := range p.out.Tables {
+		tableNames = append(tableNames, t.Table, t.Table[strings.IndexByte(t.Table, '.')+1:])
+	}
+	warning := func(string) string { return api.SeverityWarning }
+	check := func(severity func(pattern string) string, part, field string, patterns ...string) {
 		for i, pattern := range patterns {
 			matches := matcher(pattern)
 			if !slices.ContainsFunc(p.out.Tables, func(t api.PlannedTable) bool { return matches(t.Table) }) {
@@ -407,14 +412,15 @@ func (p *planner) checkPatterns() {
 				if part == "steps" && slices.ContainsFunc(p.sources, namesContext) {
 					fix = "The context passes no step. Remove the pattern, and list the columns in the source's context.exclude."
 				}
-				p.add(severity, part, connectors.Finding{
-					Code: connectors.CodeNoMatch, Message: fmt.Sprintf("No copied table matches %q.", pattern), Fix: fix,
+				p.add(severity(pattern), part, connectors.Finding{
+					Code: connectors.CodeNoMatch, Fix: fix,
+					Message: fmt.Sprintf("No copied table matches %q.", pattern) + suggestName(pattern, tableNames),
 				})
 				p.out.Problems[len(p.out.Problems)-1].Field = item(field, i)
 			}
 		}
 	}
-	check(api.SeverityWarning, "tables", "tables", p.spec.Tables...)
+	check(warning, "tables", "tables", p.spec.Tables...)
 	for _, table := range p.spec.Paused {
 		if !slices.ContainsFunc(p.out.Tables, func(t api.PlannedTable) bool { return t.Table == table }) {
 			p.add(api.SeverityWarning, "paused", connectors.Finding{
@@ -424,13 +430,14 @@ func (p *planner) checkPatterns() {
 		}
 	}
 	for i, r := range p.spec.Routes {
-		check(api.SeverityWarning, "routes", item("routes", i)+".from", r.From)
+		check(warning, "routes", item("routes", i)+".from", r.From)
 	}
 	for _, step := range everyStep(p.spec) {
-		check(p.stepSeverity(), "steps", fields[step.Label]+".tables", step.Tables...)
+		severity := func(pattern string) string { return p.patternSeverity(step, pattern) }
+		check(severity, "steps", fields[step.Label]+".tables", step.Tables...)
 	}
 	for _, t := range p.targets {
-		check(api.SeverityWarning, t.Name, fields[t.Name]+".tables", t.Tables...)
+		check(warning, t.Name, fields[t.Name]+".tables", t.Tables...)
 		p.checkTypeMatches(t)
 		p.checkLayoutMatches(t)
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
@@ -19,6 +18,9 @@ import (
 
 // sampleCostMax bounds the evaluation of a mapping for one table.
 const sampleCostMax = 10_000
+
+// missingColumn begins the cause of a failure. The name of the column follows.
+const missingColumn = "there is no column "
 
 // checkSteps runs an invented row of each table through the steps. The compiler does not know the
 // columns, so it accepts a mapping such as row.email, which would fail at the first row.
@@ -29,11 +31,13 @@ func (p *planner) checkSteps(ctx context.Context) {
 			rows[i] = sampleRow(t.Table)
 		}
 	}
+	p.checkSourceLists(ctx, rows)
 	p.trySteps(ctx, stepsOf(anySource, "", p.spec.Steps), rows)
 	for _, t := range p.targets {
 		own := slices.Clone(rows)
 		p.trySteps(ctx, stepsOf(anySource, t.Name, t.Steps), own)
 		p.checkMaskedCopies(t, own)
+		p.checkTargetLists(t, own)
 		p.checkCondition(t, own)
 		p.checkTemplates(t, own)
 		p.checkWholeChanges(t)
@@ -48,6 +52,7 @@ func (p *planner) trySteps(ctx context.Context, steps []Step, rows [][]mapping.C
 			p.checkOrderColumns(step.Label, step.OrderBy, p.tablesThrough(step), rows)
 		}
 		p.checkMappingInput(step)
+		p.checkStepLists(step, rows)
 		var problems []string
 		m, err := mapping.Compile(step.Mapping, sampleCostMax)
 		if err == nil && m.OnRows() {
@@ -59,6 +64,7 @@ func (p *planner) trySteps(ctx context.Context, steps []Step, rows [][]mapping.C
 		case err == nil && m.OnRows() && step.Keys[keyMapping+".deletes"] == "":
 			problems = p.tryMapping(ctx, step, m, rows)
 		default:
+			p.checkMappingNames(step, rows, nil)
 			for i, t := range p.out.Tables {
 				if step.Applies(t.Table) {
 					rows[i] = nil
@@ -88,14 +94,18 @@ func sameEffect(a, b Step) bool {
 // tryMapping replaces the rows by a step's results, and returns the step's problems.
 func (p *planner) tryMapping(ctx context.Context, step Step, m *mapping.Mapping, rows [][]mapping.Column,
 ) (problems []string) {
-	applies, failed, unused := matcher(step.Tables...), map[string][]string{}, slices.Clone(m.Usage().Masked)
-	former := p.formerMasks()
-	unused = slices.DeleteFunc(unused, func(name string) bool { return slices.Contains(former, name) })
+	var checked []string // by maskFailure
+	if len(step.Tables) > 0 {
+		checked = slices.DeleteFunc(slices.Clone(m.Usage().Masked), func(name string) bool {
+			return p.isDroppedColumn(step, name)
+		})
+	}
+	p.checkMappingNames(step, rows, checked)
+	applies, failed := matcher(step.Tables...), map[string][]string{}
 	for i, t := range p.out.Tables {
 		if len(step.Tables) > 0 && !applies(t.Table) || !p.existsAt(step, i) {
 			continue
 		}
-		unused = slices.DeleteFunc(unused, func(name string) bool { return rows[i] == nil || hasColumn(rows[i], name) })
 		if rows[i] == nil {
 			continue
 		}
@@ -103,9 +113,18 @@ func (p *planner) tryMapping(ctx context.Context, step Step, m *mapping.Mapping,
 		action, row, err := m.ApplyRow(ctx, &mapping.Change{Op: "insert", Table: table.Name, Row: rows[i]})
 		cause := certainFailure(err)
 		if action == mapping.Replace {
-			cause = maskFailure(step.PipelineStep, m, table, rows[i], row)
+			cause = maskFailure(checked, m, table, rows[i], row)
+		}
+		column, isMissing := strings.CutPrefix(cause, missingColumn)
+		if isMissing && slices.Contains(m.Usage().Overwritten, column) && p.isDroppedColumn(step, column) {
+			cause = "" // checkMappingNames warns of it
 		}
 		if cause != "" {
+			cause += "."
+			if isMissing {
+				existing, _ := p.columnsIn(rows, []int{i})
+				cause += suggestName(column, existing)
+			}
 			failed[cause] = append(failed[cause], t.Table)
 		}
 		if action != mapping.Keep && !m.IsFilter() {
@@ -113,39 +132,24 @@ func (p *planner) tryMapping(ctx context.Context, step Step, m *mapping.Mapping,
 		}
 	}
 	for _, cause := range slices.Sorted(maps.Keys(failed)) {
-		problems = append(problems, fmt.Sprintf("The step fails for %s: %s.", enumerate(failed[cause]), cause))
-	}
-	if len(unused) > 0 && len(step.Tables) == 0 {
-		problems = append(problems, fmt.Sprintf("The step masks %s, but no table has such a column.", enumerate(unused))+
-			suggestColumn(unused[0], rows))
+		problems = append(problems, fmt.Sprintf("The step fails for %s: %s", enumerate(failed[cause]), cause))
 	}
 	return problems
-}
-
-// suggestColumn returns a sentence that names a similar column, or "".
-func suggestColumn(name string, rows [][]mapping.Column) string {
-	var names []string
-	for _, c := range slices.Concat(rows...) {
-		names = append(names, c.Name)
-	}
-	if near := configdef.Nearest(name, names); near != "" && near != name {
-		return fmt.Sprintf(" Did you mean %s?", near)
-	}
-	return ""
 }
 
 func hasColumn(row []mapping.Column, name string) bool {
 	return slices.ContainsFunc(row, func(c mapping.Column) bool { return c.Name == name })
 }
 
-// maskFailure says why a mask would fail or miss its column, or returns "".
-func maskFailure(step api.PipelineStep, m *mapping.Mapping, t *record.Table, before, after []mapping.Column) string {
+// maskFailure says why a mask would fail or miss its column, or returns "". The table must have the
+// required columns.
+func maskFailure(required []string, m *mapping.Mapping, t *record.Table, before, after []mapping.Column) string {
 	for _, name := range m.Usage().Masked {
 		isKey := slices.ContainsFunc(t.RecordKey(), func(at int) bool { return t.Columns[at].Name == name })
 		kept := slices.ContainsFunc(after, func(c mapping.Column) bool { return c.Name == name && c.Origin != nil })
 		switch {
-		case len(step.Tables) > 0 && !hasColumn(before, name):
-			return "there is no column " + name
+		case slices.Contains(required, name) && !hasColumn(before, name):
+			return missingColumn + name
 		case slices.ContainsFunc(before, func(c mapping.Column) bool {
 			return strings.EqualFold(c.Name, name) && !slices.Contains(m.Usage().Masked, c.Name)
 		}):
@@ -255,7 +259,7 @@ func (p *planner) hasCopies(t target) bool {
 // certainFailure describes a mapping's error, unless invented values may have caused it.
 func certainFailure(err error) string {
 	if missing, ok := errors.AsType[*mapping.MissingColumnError](err); ok {
-		return "there is no column " + missing.Column
+		return missingColumn + missing.Column
 	}
 	if errors.Is(err, mapping.ErrNotARow) {
 		return "the mapping returns a single value, but must return a row, true or false"
