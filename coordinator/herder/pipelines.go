@@ -236,6 +236,14 @@ func (c pipelineCluster) propose(ctx context.Context, name string, command *comm
 }
 
 func (c pipelineCluster) Check(ctx context.Context, given map[string]string) []configdef.Problem {
+	return c.check(ctx, given, false)
+}
+
+func (c pipelineCluster) CheckOffline(ctx context.Context, given map[string]string) []configdef.Problem {
+	return c.check(ctx, given, true)
+}
+
+func (c pipelineCluster) check(ctx context.Context, given map[string]string, offline bool) []configdef.Problem {
 	class := given[config.ConnectorClass]
 	if _, installed := connectors.Lookup(class); !installed {
 		return []configdef.Problem{{Message: "The class " + class + " is not installed. " + config.HowToInstall(class)}}
@@ -244,7 +252,8 @@ func (c pipelineCluster) Check(ctx context.Context, given map[string]string) []c
 	if err != nil {
 		return []configdef.Problem{{Message: err.Error()}}
 	}
-	problems, _ := c.h.inspect(ctx, p, pluginRequest{Config: given, Limit: max(p.ValidateTime, memberCheckTime)})
+	request := pluginRequest{Config: given, Limit: max(p.ValidateTime, memberCheckTime), Offline: offline}
+	problems, _ := c.h.inspect(ctx, p, request)
 	return append(problems, c.h.noFunction(p, given)...)
 }
 

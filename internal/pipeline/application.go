@@ -37,7 +37,7 @@ func (p *planner) checkApplications(ctx context.Context) {
 		if t.For == "" && t.Shape == shapeMirror {
 			p.adviseApplication(m, t)
 		}
-		if !t.isForApplication() && len(t.Types) == 0 {
+		if p.down[t.Name] || !t.isForApplication() && len(t.Types) == 0 {
 			continue
 		}
 		err := p.withCopies(ctx, m, func(sink contract.ApplicationTarget, copies contract.Copies) error {
@@ -75,6 +75,9 @@ func (p *planner) adviseApplication(m Member, t target) {
 func (c *change) createSchemas(ctx context.Context) error {
 	for _, m := range c.next.With(api.RoleTarget) {
 		if t := c.target(m.Part); !t.isForApplication() || t.Shape != shapeMirror || c.old.member(m.Name).Name != "" {
+			continue
+		}
+		if c.down[m.Part] { // its former sink has had the schema
 			continue
 		}
 		err := c.withCopies(ctx, m, func(sink contract.ApplicationTarget, copies contract.Copies) error {

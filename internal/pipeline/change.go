@@ -33,6 +33,7 @@ type change struct {
 	// stranded names a target that needs new connectors, although it has not changed. The name of a
 	// source stands for the shared steps.
 	stranded string
+	down     map[string]bool // the kept targets that the plan has found unavailable
 	// isUsersReload means that the definition stays, and all tables are loaded again.
 	isUsersReload bool
 }

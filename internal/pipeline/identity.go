@@ -128,7 +128,8 @@ func (p *planner) unalias(ctx context.Context, t target, members []Member) targe
 		if own.address == t.address {
 			break
 		}
-		if own.endpoint == t.endpoint && own.Path == t.Path && !t.endpoint.Target.Events &&
+		isAlike := own.endpoint == t.endpoint && own.Path == t.Path && !t.endpoint.Target.Events
+		if isAlike && !p.down[own.Name] &&
 			siteOf(own.address, p.next.Members, own.Name).isAliasOf(ctx, siteOf(t.address, members, t.Name)) {
 			t.address = t.on(own.address)
 			t.tunnel = own.tunnel

@@ -165,6 +165,8 @@ type Cluster interface {
 
 	// Check returns the problems of a connector's config, without secrets.
 	Check(ctx context.Context, config map[string]string) []configdef.Problem
+	// CheckOffline is Check without the checks that connect to a system.
+	CheckOffline(ctx context.Context, config map[string]string) []configdef.Problem
 	Report(connector string) Report
 	Signal(ctx context.Context, connector string, signal api.Signal) error
 	RestartFailed(ctx context.Context, connector string) error

@@ -136,11 +136,16 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 			return p.out
 		}
 	}
+	kept := s.checkKeptTargets(ctx, c)
 	for _, m := range c.next.Members {
 		if m.Role == api.RoleTarget && p.owners == nil { // all sources come before it
 			p.addSums()
 		}
-		problems := s.cluster.Check(ctx, m.Config)
+		check := kept[m.Name]
+		if check == nil {
+			check = &memberCheck{problems: s.cluster.Check(ctx, m.Config)}
+		}
+		problems := check.problems
 		for _, problem := range problems {
 			p.out.Problems = append(p.out.Problems, p.wordingOf(m).describeRefusal(problem))
 		}
@@ -152,6 +157,8 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		case len(problems) > 0 && m.Role == api.RoleSource:
 			s.listChoosableTables(ctx, p, m, problems)
 		case len(problems) > 0:
+		case len(check.outage) > 0:
+			p.placeDown(m, p.wordingOf(m).describeRefusal(check.outage[0]).Message)
 		case m.Role == api.RoleSource:
 			err = m.call(func(plugin *connectors.Plugin, resolved settings) error { return p.survey(ctx, m, plugin, resolved) })
 		case m.Role == api.RoleTarget:
@@ -470,7 +477,7 @@ func (p *planner) checkExcludedCase() {
 func (p *planner) checkHostAliases(ctx context.Context) {
 	for _, s := range p.sources {
 		for _, t := range p.targets {
-			if overlaps(s, t) && !s.sharesServer(t.address) &&
+			if !p.down[t.Name] && overlaps(s, t) && !s.sharesServer(t.address) &&
 				siteOf(s.address, p.next.Members, s.Name).isAliasOf(ctx, siteOf(t.address, p.next.Members, t.Name)) {
 				p.add(api.SeverityError, t.Name, connectors.Finding{
 					Code:    connectors.CodeTargetIsSource,

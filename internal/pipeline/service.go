@@ -138,8 +138,15 @@ func (s *Service) Put(ctx context.Context, spec api.PipelineSpec, createOnly boo
 
 // cleanTargets removes the offsets and side tables of stopped sinks. These are harmless, so a failure is only reported.
 func cleanTargets(ctx context.Context, p *Pipeline) (left []api.Leftover) {
-	for _, m := range p.With(api.RoleTarget) {
-		if err := m.clean(ctx); err != nil {
+	sinks := p.With(api.RoleTarget)
+	errs := make([]error, len(sinks))
+	var cleaning sync.WaitGroup
+	for i, m := range sinks { // at once, because each target that hangs takes cleanTime
+		cleaning.Go(func() { errs[i] = m.clean(ctx) })
+	}
+	cleaning.Wait()
+	for i, m := range sinks {
+		if err := errs[i]; err != nil {
 			left = append(left, api.Leftover{
 				Message: fmt.Sprintf("The target %q still has this pipeline's progress: %v", m.Part, err),
 				Fix:     "Drop its tables " + ownTables + " when no pipeline or connector writes there any more.",

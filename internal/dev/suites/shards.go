@@ -271,7 +271,8 @@ var pipelineShards = []suite{
 		tests: selection{
 			systest: "TestJoinsEqualSQL TestJoinOfPaddedText TestStepsEqualSQL TestStateSurvives",
 			pipelinetest: `
-				TestProofThroughSteps TestProofEdges TestProofBehindMasks TestProofOfFormats TestTargetStepKeepsSchemas`,
+				TestProofThroughSteps TestProofEdges TestProofBehindMasks TestProofOfFormats TestTargetStepKeepsSchemas
+				TestMaskWhileTargetsAreDown TestPlanRefusesMisspelledColumns`,
 		},
 	},
 	{
