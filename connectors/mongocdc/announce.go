@@ -35,6 +35,9 @@ type announced struct {
 	// the collection's first load has ended. unsaved means that its note is outdated.
 	known   map[string]bool
 	unsaved bool
+	// names has the names that need no connectors.TableEvent.Appeared. A value is true for those of
+	// the first list, which outlast a drop. Its note is stored with that of known.
+	names map[string]bool
 	// identities is nil outside a pipeline. Its note is stored with that of known.
 	identities map[string]identity
 	// designs has the last read design of each collection. undesigned asks for that of a new one.
@@ -51,6 +54,9 @@ func loadAnnounced(ctx context.Context, tc connectors.SourceContext, s *settings
 	if s.events {
 		_, err = cdc.ReadNote(ctx, tc, knownNote, &a.known)
 	}
+	if err == nil && s.events {
+		_, err = cdc.ReadNote(ctx, tc, namesNote, &a.names)
+	}
 	if err == nil && s.events && cdc.InPipeline(tc) {
 		_, err = cdc.ReadNote(ctx, tc, identitiesNote, &a.identities)
 		a.identities = orEmpty(a.identities)
@@ -66,6 +72,10 @@ func (a *announced) notes() ([]connectors.Offset, error) {
 	a.unsaved = false
 	note, err := cdc.EncodeNote(a.known)
 	notes := []connectors.Offset{{Partition: knownNote, Position: note}}
+	if err == nil && a.names != nil {
+		note, err = cdc.EncodeNote(a.names)
+		notes = append(notes, connectors.Offset{Partition: namesNote, Position: note})
+	}
 	if err != nil || a.identities == nil {
 		return notes, err
 	}
@@ -102,6 +112,7 @@ func (h *shapes) describe(c collection) (*record.Table, *connectors.TableDefinit
 func (s *stream) event(c collection, kind connectors.TableEventKind) record.Record {
 	e := connectors.TableEvent{Kind: kind, Reload: s.told.reloads[c], For: s.told.sinks[c]}
 	e.Table, e.Definition = s.shapes.describe(c)
+	e.Appeared = s.told.noteName(c.String(), kind)
 	e.Definition.Design = s.told.designs[c]
 	if s.set.designs && e.Definition.Design == "" {
 		wake(s.told.undesigned)
@@ -174,7 +185,11 @@ func (s *stream) announceDDL(records []record.Record, c *change) []record.Record
 	if s.snap.active {
 		s.snap.progress[c.coll.String()] = progress{Done: true}
 	}
-	return s.drop(records, c.coll)
+	records = s.drop(records, c.coll)
+	if s.set.filter.collection(c.to) && !c.coll.isAggregationOutput() {
+		records = s.describeRenamed(records, c.coll, c.to)
+	}
+	return records
 }
 
 func (s *stream) drop(records []record.Record, c collection) []record.Record {

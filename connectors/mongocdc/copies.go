@@ -82,10 +82,12 @@ func (s *stream) copiesChanged() {
 	s.setFindings("copies", found...)
 }
 
+// isAggregationOutput reports whether $out fills the collection, which it then renames.
+func (c collection) isAggregationOutput() bool { return strings.HasPrefix(c.name, "tmp.agg_out.") }
+
 // noteDDL handles a dropped or renamed collection. The log has no events for the documents of either.
 func (s *stream) noteDDL(c *change) {
-	// $out fills a collection with a random name, and then renames it.
-	if name := c.coll.String(); s.set.filter.collection(c.coll) && !strings.HasPrefix(c.coll.name, "tmp.agg_out.") {
+	if name := c.coll.String(); s.set.filter.collection(c.coll) && !c.coll.isAggregationOutput() {
 		for other := range s.copies.Dropped {
 			if len(s.copies.Dropped) < droppedMax {
 				break

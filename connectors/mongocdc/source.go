@@ -158,6 +158,10 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		f.close(ctx)
 		return fmt.Errorf("stored offset: %s: %w", offCopies, err)
 	}
+	if err := st.listFirstNames(ctx); err != nil {
+		f.close(ctx)
+		return err
+	}
 	if err := st.serveRequests(ctx); err != nil {
 		f.close(ctx)
 		return err

@@ -45,6 +45,8 @@ type capture struct {
 	ended map[string]*connectors.TableEvent
 	// begun and answer are the last beginning of a reload, and the last sync event.
 	begun, answer *connectors.TableEvent
+	// names has the notes of noteNames.
+	names []string
 }
 
 func newCapture(t *testing.T) *capture {
@@ -197,6 +199,7 @@ func (c *capture) poll(wait time.Duration) {
 	for _, r := range b.Records {
 		if e, ok := r.Value.(*connectors.TableEvent); ok {
 			c.noteEvent(e)
+			c.noteNames(e, r.Headers)
 		}
 		if e, ok := r.Value.(*record.ChangeEvent); ok {
 			c.seen = append(c.seen, record.ChangeEvent{Table: e.Table, Op: e.Op, Source: e.Source})

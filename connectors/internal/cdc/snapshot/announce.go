@@ -30,7 +30,7 @@ type Announcer[K Name] struct {
 }
 
 // announcer has the settings and stores that all work on table events shares. Announce sets its
-// fields before any goroutine starts. The stream's goroutine owns the contents of told and rows.
+// fields before any goroutine starts. The stream's goroutine owns told, first, vacancies and rows.
 type announcer[K Name] struct {
 	Announcer[K]
 	// isOn is false without table events. All other fields are zero then.
@@ -39,6 +39,9 @@ type announcer[K Name] struct {
 	inPipeline bool
 	showGap    func(connectors.Gap)
 	told       *directory
+	first      firstNames
+	// vacancies are the vacant names that first lacks, the oldest one first.
+	vacancies []string
 	// rows is nil unless the source completes changes.
 	rows *rowstate.Store
 }

@@ -149,8 +149,12 @@ func (n *Snapshot[K, P, T]) SignalRow(table K, row record.Row) { n.signals.Signa
 
 // ServeRequests requests the reloads of cdc.Options.Reloads that the offset does not know yet, and
 // those after a lost log. It is called last before Run, also without table events. The next offset
-// has both the reloads and the ID of the last request.
-func (n *Snapshot[K, P, T]) ServeRequests() { n.signals.ServeRequests() }
+// has both the reloads and the ID of the last request. The first call of a connector also makes its
+// first list of tables.
+func (n *Snapshot[K, P, T]) ServeRequests() {
+	n.announcer.listFirstNames(n.log.Captured(), n.at)
+	n.signals.ServeRequests()
+}
 
 // Truncated notes a truncation in the log. A skipped one leaves old rows in the copies; a delivered
 // one makes them equal to the table. Called on the stream's goroutine.

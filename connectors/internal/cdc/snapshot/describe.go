@@ -99,8 +99,10 @@ func (n *tableDescriber[K, P]) DescribeNow(id K, d Description) {
 // describe emits a description if it has news, or with force. It requests the reloads that the news need.
 func (n *tableDescriber[K, P]) describe(id K, d *Description, force bool) {
 	a := n.announcer
-	former := a.formerNames(d)
+	names, appears := a.formerNames(d), a.told.byName[id.String()] == nil && a.first.lacks(id.String())
 	e, cause := n.claimName(id, d)
+	addLostColumns(&names, a.occupy(id.String()), columnNames(d.Definition.Columns))
+	former := a.formerHeaders(names, d)
 	known, last := e.Definition.Dialect != "", e.LastColumn
 	if !known && n.at.Events.gap.requested && len(d.Shape.RecordKey()) == 0 && !n.loads.Reading(id) {
 		cause = cmp.Or(cause, causeUnequal) // see serveRepair
@@ -139,14 +141,14 @@ func (n *tableDescriber[K, P]) describe(id K, d *Description, force bool) {
 	if cause != "" {
 		n.requests.Reload(id, cause)
 	}
-	n.tell(id, d, cause != "" || !known, news || force || former != nil)
-	records := a.Batch().Records
-	if e.Former = nil; former != nil {
-		records[len(records)-1].Headers = former
-	}
-	if !known && news && cause == "" && !n.loads.planned(id) {
-		if event, ok := records[len(records)-1].Value.(*connectors.TableEvent); ok {
-			event.New = true
+	n.tell(id, d, cause != "" || !known, news || force || former != nil || appears)
+	e.Former = nil
+	if isNew := !known && news && cause == "" && !n.loads.planned(id); isNew || appears || former != nil {
+		records := a.Batch().Records
+		last := &records[len(records)-1]
+		last.Headers = former
+		if event, ok := last.Value.(*connectors.TableEvent); ok {
+			event.New, event.Appeared = isNew, appears
 		}
 	}
 }
@@ -216,6 +218,7 @@ func (n *tableDescriber[K, P]) releaseName(e *entry) {
 	id := a.ID(e.Schema, e.Name)
 	n.inFlight.raiseEpoch(id)
 	delete(a.told.byName, name)
+	a.vacate(e)
 	n.reloads.forgetName(name)
 	if n.stale.clearStale(name); n.loads.Reading(id) { // another table may get the name
 		n.requests.Anew(id)

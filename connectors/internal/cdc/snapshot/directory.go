@@ -45,6 +45,8 @@ type entry struct {
 	Unloaded bool `json:"unloaded,omitempty"`
 	// Former is the entry before it lost its name.
 	Former *entry `json:"former,omitempty"`
+	// LastNames are the columns of a vacant name. Such an entry is Missing, and has no table.
+	LastNames []string `json:"last_names,omitempty"`
 
 	page int
 	// version is the directory's version after the entry's last change.

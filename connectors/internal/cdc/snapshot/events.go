@@ -17,6 +17,8 @@ type Events struct {
 	repeats map[string]repeat
 	// pages is the number of the directory's notes.
 	pages int
+	// hasFirstNames means that the note of firstNames belongs to this offset.
+	hasFirstNames bool
 	// inserts counts the rows from the log that extend has numbered.
 	inserts int64
 	// served is the highest ID of a connectors.ReloadRequest that has become reloads.
@@ -55,6 +57,7 @@ func (e *Events) Anew() *Events {
 	}
 	out := newEvents()
 	out.pages, out.inserts, out.hasJumped = e.pages, e.inserts, true
+	out.hasFirstNames = e.hasFirstNames
 	out.served, out.ordered, out.terms = e.served, e.ordered, maps.Clone(e.terms)
 	return out
 }
@@ -120,6 +123,9 @@ func (e *Events) encode(out map[string]any) {
 		text, _ := json.Marshal(e.terms) // they have only plain values
 		state["terms"] = string(text)
 	}
+	if e.hasFirstNames {
+		state["first_names"] = true
+	}
 	if e.doubted {
 		state["doubted"] = true
 	}
@@ -146,6 +152,7 @@ func decodeEvents(offset map[string]any) *Events {
 	e.served, _ = strconv.ParseUint(fmt.Sprint(state["served"]), 10, 64)
 	e.ordered, _ = strconv.ParseUint(fmt.Sprint(state["ordered"]), 10, 64)
 	e.doubted, _ = state["doubted"].(bool)
+	e.hasFirstNames, _ = state["first_names"].(bool)
 	var terms reloadTerms
 	if text, ok := state["terms"].(string); ok && json.Unmarshal([]byte(text), &terms) == nil {
 		maps.Copy(e.terms, terms)

@@ -1,56 +1,70 @@
 package snapshot
 
 import (
-	"encoding/json"
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// formerHeader tells the worker the names before a rename. It equals tableevent.FormerHeader, which has the format.
-const formerHeader = "millrace.former"
-
-// formerNames returns the headers for the event of a description, or nil if the description renames nothing. It must
-// be called before the table's entry changes.
-func (a *announcer[K]) formerNames(d *Description) []record.Header {
+// formerNames returns the names that the table of a description has had. It must be called before
+// the table's entry changes.
+func (a *announcer[K]) formerNames(d *Description) cdc.Former {
+	f := cdc.Former{Schema: d.Shape.Database, Name: d.Shape.Name, Columns: map[string][]string{}}
 	e := a.told.byHandle[d.Handle]
 	if e != nil && e.Name == "" {
 		e = e.Former
 	}
-	if e == nil {
-		return nil
+	if e != nil {
+		scratch := *e // define advances LastColumn
+		f.Schema, f.Name = e.Schema, e.Name
+		e.addFormerColumns(&f, scratch.define(d).Columns)
 	}
-	scratch := *e // define advances LastColumn
-	columns := formerColumns(e.Definition.Columns, scratch.define(d).Columns, a.LogsDDL)
-	if len(columns) == 0 && e.Schema == d.Shape.Database && e.Name == d.Shape.Name {
-		return nil
-	}
-	value, _ := json.Marshal(map[string]any{ // text always encodes
-		"schema": e.Schema, "name": e.Name, "columns": columns,
-		"topic": a.Options.Shape.Topic(a.Options.Prefix, e.Schema, e.Name),
-	})
-	return []record.Header{{Key: formerHeader, Value: value}}
+	return f
 }
 
-// formerColumns maps renamed columns to their former names. Unless the IDs are certain, a new column may be any of
-// those that have disappeared.
-func formerColumns(old, next []connectors.ColumnDefinition, certain bool) map[string][]string {
-	names, former := map[int]string{}, map[string][]string{}
+// addFormerColumns maps renamed columns to their former names. A new column may be any of those that
+// have disappeared, unless a statement in the log has dropped them.
+func (e *entry) addFormerColumns(f *cdc.Former, next []connectors.ColumnDefinition) {
+	names := map[int]string{}
 	var gone []string
-	for _, c := range old {
+	for _, c := range e.Definition.Columns {
 		names[c.ID] = c.Name
 		stays := func(n connectors.ColumnDefinition) bool { return n.ID == c.ID || n.Name == c.Name }
-		if !certain && !slices.ContainsFunc(next, stays) {
+		if e.presentName(c) != "" && !slices.ContainsFunc(next, stays) {
 			gone = append(gone, c.Name)
 		}
 	}
 	for _, c := range next {
 		if name, known := names[c.ID]; known && name != c.Name {
-			former[c.Name] = []string{name}
+			f.Columns[c.Name] = []string{name}
 		} else if !known && len(gone) > 0 {
-			former[c.Name] = gone
+			f.Columns[c.Name], f.Uncertain = gone, true
 		}
 	}
-	return former
+}
+
+// addLostColumns is addFormerColumns for a table that takes the name of another one, which had the
+// columns last.
+func addLostColumns(f *cdc.Former, last, next []string) {
+	lost := slices.DeleteFunc(slices.Clone(last), func(name string) bool { return slices.Contains(next, name) })
+	for _, name := range next {
+		if len(lost) == 0 || slices.Contains(last, name) {
+			continue
+		}
+		own := slices.DeleteFunc(slices.Clone(f.Columns[name]), func(old string) bool {
+			return slices.Contains(lost, old)
+		})
+		f.Columns[name], f.Uncertain = append(own, lost...), true
+	}
+}
+
+// formerHeaders returns the headers for the event of a description, or nil if no name has changed.
+func (a *announcer[K]) formerHeaders(f cdc.Former, d *Description) []record.Header {
+	if len(f.Columns) == 0 && f.Schema == d.Shape.Database && f.Name == d.Shape.Name {
+		return nil
+	}
+	f.Topic = a.Options.Shape.Topic(a.Options.Prefix, f.Schema, f.Name)
+	return f.Headers()
 }

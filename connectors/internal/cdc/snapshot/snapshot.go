@@ -135,6 +135,12 @@ func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceCo
 	*n.announcer = announcer[K]{
 		Announcer: a, isOn: true, told: told, inPipeline: cdc.InPipeline(tc), showGap: tc.ReportGap,
 	}
+	if n.at.Events.hasFirstNames {
+		if err := n.announcer.first.load(ctx, tc); err != nil {
+			return err
+		}
+	}
+	n.announcer.restoreVacancies()
 	n.stale.staleChanged = true
 	n.at.Events.doubted = n.at.Events.doubted && n.announcer.inPipeline
 	return n.references.openState(ctx, tc)
@@ -175,8 +181,8 @@ func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []c
 	if notes, err = n.announcer.told.appendNotes(notes); err != nil {
 		return nil, err
 	}
-	n.at.Events.pages = len(n.announcer.told.pages)
-	return notes, nil
+	n.at.Events.pages, n.at.Events.hasFirstNames = len(n.announcer.told.pages), n.announcer.first.names != nil
+	return n.announcer.first.appendNote(notes)
 }
 
 // Describe returns the snapshot's part of the next offset. Its size does not grow with the number
