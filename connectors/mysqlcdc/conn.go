@@ -294,30 +294,16 @@ func (c *conn) variables(ctx context.Context, names ...string) (map[string]strin
 	return out, nil
 }
 
-// catalog reads a table's columns and key, nil when there is no such table.
-func (c *conn) catalog(ctx context.Context, id tableID) (*catalogTable, error) {
-	declared, err := c.showCreate(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	all, err := c.catalogs(ctx, "table_schema="+quoteText(id.db)+" AND table_name="+quoteText(id.name), func(tableID) bool { return true })
-	if err != nil {
-		return nil, err
-	}
-	for _, t := range all { // one at most; its name may be written in another case
-		t.declared = declared
-		return t, nil
-	}
-	return nil, nil
-}
-
-// catalogs reads the columns and keys of the tables that where selects and keep wants.
-func (c *conn) catalogs(ctx context.Context, where string, keep func(tableID) bool) (map[tableID]*catalogTable, error) {
+// queryCatalogs reads the columns and keys of the tables that where selects and keep wants. Each answer
+// is of another moment, so only consistent.go calls it. partial are the tables that an answer lacks.
+func (c *conn) queryCatalogs(
+	ctx context.Context, where string, keep func(tableID) bool,
+) (_ map[tableID]*catalogTable, partial []tableID, _ error) {
 	rows, err := c.query(ctx, "SELECT table_schema, table_name, column_name, column_type, data_type, is_nullable, character_set_name, numeric_precision, "+
 		"numeric_scale, datetime_precision, character_maximum_length, column_default IS NULL, column_default, extra, column_comment "+
 		"FROM information_schema.columns WHERE "+where+" ORDER BY table_schema, table_name, ordinal_position")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	out := map[tableID]*catalogTable{}
 	quotes := strings.Contains(strings.ToLower(c.c.GetServerVersion()), "mariadb")
@@ -346,7 +332,7 @@ func (c *conn) catalogs(ctx context.Context, where string, keep func(tableID) bo
 		case record.FamilyEnum, record.FamilySet:
 			col.Values, col.Charset = record.ParseMySQLType(r[1]).Values, ""
 			if err := c.restoreMembers(ctx, id, &col, quotes); err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 		case record.FamilyChar, record.FamilyVarchar, record.FamilyBinary, record.FamilyVarbinary:
 			col.Length = num(r[8])
@@ -361,29 +347,35 @@ func (c *conn) catalogs(ctx context.Context, where string, keep func(tableID) bo
 		t.columns = append(t.columns, col)
 	}
 	if err := c.keys(ctx, out, where); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	rows, err = c.query(ctx, "SELECT table_schema, table_name, engine, table_collation, table_comment, avg_row_length, table_type FROM information_schema.tables WHERE "+where+
-		" AND table_type IN ('BASE TABLE','SEQUENCE','SYSTEM VERSIONED')") // the latter two are MariaDB's
+	rows, err = c.query(ctx, "SELECT table_schema, table_name, engine, table_collation, table_comment, "+
+		"avg_row_length, table_type FROM information_schema.tables WHERE "+where)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	base := map[tableID]bool{}
 	for _, r := range rows {
 		id := tableID{r[0], r[1]}
-		if t := out[id]; t != nil {
-			base[id] = true
+		base[id] = r[6] == "BASE TABLE" || r[6] == "SEQUENCE" || r[6] == "SYSTEM VERSIONED"
+		if t := out[id]; t == nil && base[id] && keep(id) {
+			partial = append(partial, id)
+		} else if t != nil {
 			t.engine, t.comment, t.rowBytes = r[2], r[4], int64(num(r[5]))
 			t.charset, _, _ = strings.Cut(r[3], "_")
 			t.sequence, t.versioned = r[6] == "SEQUENCE", r[6] == "SYSTEM VERSIONED"
 		}
 	}
 	for id := range out { // views have columns too, and no rows in the log
-		if !base[id] {
+		isBase, isListed := base[id]
+		if !isBase {
 			delete(out, id)
 		}
+		if !isListed {
+			partial = append(partial, id)
+		}
 	}
-	return out, nil
+	return out, partial, nil
 }
 
 // keys reads the primary keys and the unique indexes.
@@ -400,6 +392,7 @@ func (c *conn) keys(ctx context.Context, tables map[tableID]*catalogTable, where
 		if t == nil {
 			continue
 		}
+		t.hasUniqueIndex = true
 		index, column := k[2], k[3]
 		at := t.index(column)
 		if index == "PRIMARY" && at >= 0 {

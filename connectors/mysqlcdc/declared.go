@@ -3,6 +3,7 @@ package mysqlcdc
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -179,24 +180,17 @@ func (r *reducer) declaredForeignKey(db string) connectors.ForeignKey {
 
 // Preload implements snapshot.Preloader.
 func (c *snapshotConn) Preload(ctx context.Context, ids []tableID) error {
-	names, declared := map[string][]string{}, map[tableID]string{}
+	names := map[string][]string{}
 	for _, id := range ids {
-		sql, err := c.showCreate(ctx, id)
-		if err != nil {
-			return err
-		}
-		names[id.db], declared[id] = append(names[id.db], quoteText(id.name)), sql
+		names[id.db] = append(names[id.db], id.name)
 	}
 	c.loaded = map[tableID]*catalogTable{}
 	for db, list := range names {
-		tables, err := c.catalogs(ctx, "table_schema="+quoteText(db)+" AND table_name IN ("+strings.Join(list, ",")+")",
-			func(id tableID) bool { return declared[id] != "" })
+		tables, err := c.catalogsOf(ctx, db, list)
 		if err != nil {
 			return err
 		}
-		for id, t := range tables {
-			t.declared, c.loaded[id] = declared[id], t
-		}
+		maps.Copy(c.loaded, tables)
 	}
 	return nil
 }

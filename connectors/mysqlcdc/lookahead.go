@@ -260,7 +260,7 @@ func (s *stream) baseline(
 
 // catalogue reads what the server says of the captured tables now.
 func (s *stream) catalogue(ctx context.Context, c *conn) (map[tableID]*catalogTable, error) {
-	known, err := c.catalogs(ctx, "table_schema NOT IN ("+systemDatabases+")", s.set.filter.decodes)
+	known, err := c.allCatalogs(ctx, s.set.filter.decodes)
 	if err != nil || s.set.Shape.Stream {
 		return known, err
 	}

@@ -284,15 +284,18 @@ func (s *settings) tables(ctx context.Context, c *conn) (map[tableID]snapshot.Li
 	for _, r := range rows {
 		keyed[tableID{r[0], r[1]}] = true
 	}
-	rows, err = c.query(ctx, "SELECT table_schema, table_name, table_rows FROM information_schema.tables WHERE table_type='BASE TABLE' AND table_schema NOT IN ("+systemDatabases+")")
+	rows, err = c.query(ctx, "SELECT table_schema, table_name, table_rows, table_type FROM information_schema.tables "+
+		"WHERE table_schema NOT IN ("+systemDatabases+")")
 	if err != nil {
 		return nil, err
 	}
-	out := map[tableID]snapshot.Listed{}
+	out, seen := map[tableID]snapshot.Listed{}, map[tableID]bool{}
 	for _, r := range rows {
-		if id := (tableID{r[0], r[1]}); s.filter.table(id) {
+		id := tableID{r[0], r[1]}
+		seen[id] = true
+		if r[3] == "BASE TABLE" && s.filter.table(id) {
 			out[id] = snapshot.Listed{Rows: int64(atoi(r[2])), Keyless: !keyed[id]}
 		}
 	}
-	return out, nil
+	return out, c.completeList(ctx, out, func(id tableID) bool { return !seen[id] && s.filter.table(id) })
 }

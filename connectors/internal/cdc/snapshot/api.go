@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"slices"
 
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -152,7 +153,7 @@ func (n *Snapshot[K, P, T]) SignalRow(table K, row record.Row) { n.signals.Signa
 // has both the reloads and the ID of the last request. The first call of a connector also makes its
 // first list of tables.
 func (n *Snapshot[K, P, T]) ServeRequests() {
-	n.announcer.listFirstNames(n.log.Captured(), n.at)
+	n.announcer.listFirstNames(slices.AppendSeq(slices.Clone(n.loads.tables), n.log.Captured()), n.at)
 	n.signals.ServeRequests()
 }
 

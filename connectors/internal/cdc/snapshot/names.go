@@ -3,7 +3,6 @@ package snapshot
 import (
 	"context"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -53,7 +52,7 @@ func (f *firstNames) lacks(name string) bool { return f.names != nil && !f.names
 
 // listFirstNames makes the first list, unless it is stored. Earlier releases stored none, so the
 // described tables stand for it, unless the first load may not have described all of them.
-func (a *announcer[K]) listFirstNames(captured iter.Seq[K], at *Stored) {
+func (a *announcer[K]) listFirstNames(captured []K, at *Stored) {
 	if !a.isOn || a.first.names != nil {
 		return
 	}
@@ -62,7 +61,7 @@ func (a *announcer[K]) listFirstNames(captured iter.Seq[K], at *Stored) {
 		a.first.names[name] = true
 	}
 	if len(a.told.pages) == 0 || at.Active && !at.Events.hasLostLog() {
-		for id := range captured {
+		for _, id := range captured {
 			a.first.names[id.String()] = true
 		}
 	}
