@@ -71,8 +71,14 @@ func (c *conn) catalog(ctx context.Context, id tableID, oid uint32) (*catalogTab
 
 // catalogs reads the tables that meet a condition on pg_class c and pg_namespace n, from one snapshot of the catalog.
 // It locks none of them.
-func (c *conn) catalogs(ctx context.Context, where string) (_ map[uint32]*catalogTable, err error) {
-	defer func() { err = cmp.Or(err, c.exec(ctx, "ROLLBACK")) }()
+func (c *conn) catalogs(ctx context.Context, where string) (map[uint32]*catalogTable, error) {
+	tables, err := c.beginCatalogs(ctx, where)
+	return tables, cmp.Or(err, c.exec(ctx, "ROLLBACK"))
+}
+
+// beginCatalogs is catalogs for a caller that reads more of the same snapshot. The caller must end
+// the transaction, also after an error.
+func (c *conn) beginCatalogs(ctx context.Context, where string) (map[uint32]*catalogTable, error) {
 	listed := "false"
 	if c.major() >= 15 {
 		listed = "EXISTS (SELECT FROM pg_publication_rel JOIN pg_publication p ON p.oid=prpubid " +

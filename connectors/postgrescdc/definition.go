@@ -48,7 +48,7 @@ func (c *conn) definitions(
 	}
 	for _, r := range rows {
 		at := slices.Index(tables[oidOf(r[0])].numbers, int(atoi(r[1])))
-		if at < 0 { // added since
+		if at < 0 { // a dropped column
 			continue
 		}
 		if col := &out[oidOf(r[0])].Columns[at]; r[3] == "t" {
