@@ -222,6 +222,59 @@ func (o *oracle) oldest(ctx context.Context) (first uint64, err error) {
 }
 
 func (o *oracle) tables(ctx context.Context) ([]*catalogTable, error) {
+	return readConsistently(ctx, o.keys, o.columns)
+}
+
+// catalogTries bounds the reads of tables whose keys keep changing.
+const catalogTries = 5
+
+// readConsistently gives tables the keys that they had when their columns were read. Each query of
+// the dictionary has its own snapshot, so the keys must be the same before and after the columns.
+func readConsistently(
+	ctx context.Context, keys func(context.Context) (map[string][]string, error),
+	columns func(context.Context) ([]*catalogTable, error),
+) ([]*catalogTable, error) {
+	before, err := keys(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for range catalogTries {
+		tables, err := columns(ctx)
+		if err != nil {
+			return nil, err
+		}
+		after, err := keys(ctx)
+		if err != nil {
+			return nil, err
+		}
+		isSame := true
+		for _, t := range tables {
+			t.key = after[t.owner+"."+t.name]
+			isSame = isSame && slices.Equal(t.key, before[t.owner+"."+t.name])
+		}
+		if isSame {
+			return tables, nil
+		}
+		before = after
+	}
+	return nil, connectors.Retriable(errors.New("cannot read the tables' keys: statements keep changing them"))
+}
+
+// keys returns the columns of the primary keys by OWNER.TABLE.
+func (o *oracle) keys(ctx context.Context) (map[string][]string, error) {
+	keys := map[string][]string{}
+	err := o.rows(ctx, o.data, "SELECT K.OWNER, K.TABLE_NAME, C.COLUMN_NAME FROM ALL_CONSTRAINTS K "+
+		"JOIN ALL_CONS_COLUMNS C ON C.OWNER=K.OWNER AND C.CONSTRAINT_NAME=K.CONSTRAINT_NAME "+
+		"WHERE K.CONSTRAINT_TYPE='P' ORDER BY K.OWNER, K.TABLE_NAME, C.POSITION", nil, func(v []sql.NullString) error {
+		name := v[0].String + "." + v[1].String
+		keys[name] = append(keys[name], v[2].String)
+		return nil
+	})
+	return keys, err
+}
+
+// columns returns the tables without their keys.
+func (o *oracle) columns(ctx context.Context) ([]*catalogTable, error) {
 	found := map[string]*catalogTable{}
 	var out []*catalogTable
 	err := o.rows(ctx, o.data, "SELECT C.OWNER, C.TABLE_NAME, C.COLUMN_NAME, C.DATA_TYPE, "+
@@ -255,16 +308,6 @@ func (o *oracle) tables(ctx context.Context) ([]*catalogTable, error) {
 			*to, _ = strconv.Atoi(v[4+i].String)
 		}
 		t.columns = append(t.columns, c)
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	err = o.rows(ctx, o.data, "SELECT K.OWNER, K.TABLE_NAME, C.COLUMN_NAME FROM ALL_CONSTRAINTS K JOIN ALL_CONS_COLUMNS C ON C.OWNER=K.OWNER AND C.CONSTRAINT_NAME=K.CONSTRAINT_NAME "+
-		"WHERE K.CONSTRAINT_TYPE='P' ORDER BY K.OWNER, K.TABLE_NAME, C.POSITION", nil, func(v []sql.NullString) error {
-		if t := found[v[0].String+"."+v[1].String]; t != nil {
-			t.key = append(t.key, v[2].String)
-		}
 		return nil
 	})
 	if err != nil {
