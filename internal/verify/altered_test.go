@@ -3,6 +3,7 @@ package verify
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"testing"
 )
@@ -32,5 +33,28 @@ func TestAlteredDuringComparison(t *testing.T) {
 			}
 			expect(t, run(t, o), 2)
 		})
+	}
+}
+
+// MariaDB reads the columns and the key at different moments, even in one query.
+func TestColumnsDuringAlter(t *testing.T) {
+	d := empty(t, "mariadb")
+	d.exec("CREATE TABLE t (k0 int PRIMARY KEY)")
+	altered := make(chan error, 1)
+	go func() {
+		var err error
+		for n := 0; n < 300 && err == nil; n++ {
+			_, err = d.ExecContext(t.Context(), fmt.Sprintf("ALTER TABLE t RENAME COLUMN k%d TO k%d", n, n+1))
+		}
+		altered <- err
+	}()
+	for len(altered) == 0 {
+		if columns, err := d.place("t").columns(t.Context()); err != nil || columns[0].place == 0 {
+			t.Errorf("the table lacks its key, or fails: %v", err)
+			break
+		}
+	}
+	if err := <-altered; err != nil {
+		t.Fatal(err)
 	}
 }

@@ -121,11 +121,34 @@ func (p Place) columns(ctx context.Context) ([]*column, error) {
 	if p.Scan != nil {
 		return p.describeScanned(ctx)
 	}
+	columns, err := p.queryColumns(ctx, p.DB)
+	hasKey := slices.ContainsFunc(columns, func(c *column) bool { return c.place > 0 })
+	if p.Postgres || hasKey || err != nil {
+		return columns, err
+	}
+	// MariaDB reads columns and key at different moments, so a renamed column can lose its key. A
+	// transaction that has read the table keeps ALTER TABLE out.
+	tx, err := p.DB.BeginTx(ctx, nil)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", p.Server, err)
+	}
+	defer tx.Rollback() //nolint:errcheck // it has only read
+	// Without the lock the answer is as good as the first one. The read of the rows reports the cause.
+	_, _ = tx.ExecContext(ctx, "SELECT 1 FROM "+p.Quoted()+" LIMIT 0")
+	return p.queryColumns(ctx, tx)
+}
+
+// querier is a pool or a transaction.
+type querier interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+func (p Place) queryColumns(ctx context.Context, db querier) ([]*column, error) {
 	q, args := mysqlColumns, []any{p.Schema, p.Table, p.Schema, p.Table}
 	if p.Postgres {
 		q, args = pgColumns, []any{p.Quoted()}
 	}
-	rows, err := p.DB.QueryContext(ctx, q, args...)
+	rows, err := db.QueryContext(ctx, q, args...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Server, err)
 	}
