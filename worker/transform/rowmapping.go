@@ -2,13 +2,10 @@ package transform
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
-	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/kafka"
@@ -98,35 +95,7 @@ func (e *expression) appendColumns(dst []mapping.Column, row change.Row) []mappi
 }
 
 func columnOf(f *change.Field) mapping.Column {
-	return mapping.Column{Name: f.Name, Value: valueOf(f), Decimal: f.Type == change.Decimal, Origin: f}
-}
-
-// valueOf returns a field as a value of CEL. It returns the text if CEL has no such type or value.
-func valueOf(f *change.Field) any {
-	switch f.Type {
-	case change.Null:
-		return nil
-	case change.Bytes:
-		return f.Value
-	case change.Boolean:
-		return string(f.Value) == "true"
-	case change.JSON:
-		return json.RawMessage(f.Value)
-	case change.Integer, change.Decimal:
-		if json.Valid(f.Value) {
-			return json.Number(f.Value)
-		}
-	case change.Float:
-		if v, err := strconv.ParseFloat(string(f.Value), 64); err == nil {
-			return v
-		}
-	case change.Instant:
-		if t, err := time.Parse(time.RFC3339Nano, string(f.Value)); err == nil {
-			return t
-		}
-	default:
-	}
-	return string(f.Value)
+	return mapping.Column{Name: f.Name, Value: change.ValueOf(f), Decimal: f.Type == change.Decimal, Origin: f}
 }
 
 func (e *expression) fieldOf(c *mapping.Column) *change.Field {
@@ -138,23 +107,6 @@ func (e *expression) fieldOf(c *mapping.Column) *change.Field {
 	}
 	f := e.changes.codec.NewField()
 	f.Name = c.Name
-	switch v := c.Value.(type) {
-	case string:
-		f.Type, f.Value = change.Text, []byte(v)
-	case []byte:
-		f.Type, f.Value = change.Bytes, v
-	case bool:
-		f.Type, f.Value = change.Boolean, strconv.AppendBool(nil, v)
-	case int64, uint64:
-		f.Type, f.Value = change.Integer, fmt.Append(nil, v)
-	case float64:
-		f.Type, f.Value = change.Float, record.AppendFloat(nil, v, 64)
-	case json.Number:
-		f.Type, f.Value = change.Decimal, []byte(v)
-	case json.RawMessage:
-		f.Type, f.Value = change.JSON, v
-	case time.Time:
-		f.Type, f.Value = change.Instant, v.UTC().AppendFormat(nil, time.RFC3339Nano)
-	}
+	change.SetValue(f, c.Value)
 	return f
 }
