@@ -240,6 +240,8 @@ type Fetched struct {
 	Draft Draft
 	// Continued is true if another step reads the results, which may then be drafts.
 	Continued bool
+	// Masked numbers the pipeline's edit whose masks the reader has applied to the message, or is 0.
+	Masked uint64 `json:",omitempty"`
 }
 
 // Batch is what Kafka keeps of the batches that producers sent.

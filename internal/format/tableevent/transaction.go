@@ -33,6 +33,13 @@ func (o Omission) Message(stream string) kafka.Message {
 	)}
 }
 
+// Blank returns the headers of a message that only fills an offset. All readers ignore it.
+func Blank() []kafka.Header {
+	e := Event{TableEvent: connectors.TableEvent{Kind: omittedKind}}
+	headers, _ := e.Encode() // it has only text
+	return append(headers, Label{}.Header())
+}
+
 // OmissionOf returns the omission in a message, and whether it is one.
 func OmissionOf(m *kafka.Fetched) (Omission, bool) {
 	table, ok := Value(m.Headers, omittedHeader)
