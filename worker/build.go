@@ -25,6 +25,7 @@ import (
 	"github.com/millrace/millrace/internal/format/tabular"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/node/workerplugins"
+	"github.com/millrace/millrace/internal/pipeline/remask"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
@@ -295,6 +296,7 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 		}
 		s.Group = d.Kafka.Names.Group(d.Connector, v.String(config.GroupOverride))
 		s.FromLatest = v.String(config.OffsetReset) == "latest"
+		s.Masks = remask.New(v.String(config.StreamMasks), resolveMapping)
 	}
 	if p.Kind == connectors.KindSink {
 		s.Late, s.Events = v.Bool(config.StreamLate), v.Bool(config.StreamEvents)
@@ -316,6 +318,12 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 		}
 	}
 	return s
+}
+
+// resolveMapping implements remask.Resolver.
+func resolveMapping(text string) (resolved string, ok bool) {
+	values, problems := config.Resolve(map[string]string{config.StreamMasks: text})
+	return values[config.StreamMasks], len(problems) == 0
 }
 
 // creationOf reads topic.creation.*.

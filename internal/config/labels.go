@@ -2,3 +2,6 @@ package config
 
 // DeliveriesLabel is a label with the value true of each worker that knows complete deliveries.
 const DeliveriesLabel = "feature.deliveries"
+
+// MasksLabel is the same for the workers that know the key StreamMasks.
+const MasksLabel = "feature.masks"

@@ -16,6 +16,7 @@ const (
 	StreamEvents      = "stream.events"
 	StreamTruncations = "stream.truncations"
 	StreamWholeTables = "stream.whole.tables"
+	StreamMasks       = "stream.masks"
 	ParkSecret        = "errors.park.secret"
 	ParkSteps         = "errors.park.steps"
 	ParkRows          = "errors.park.rows"
@@ -77,6 +78,13 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 				Doc: "With stream.events: whether the sink gets a Canal message for each truncation.",
 			},
 		}
+	}
+	if kind != connectors.KindSource {
+		keys = append(keys, configdef.Key{
+			Name: StreamMasks, Type: configdef.String, Default: "",
+			Doc: "Pipelines set this key at an edit. It describes the former steps, so that the connector can apply " +
+				"the present masks to earlier records.",
+		})
 	}
 	for i := range keys {
 		keys[i].Importance, keys[i].Group, keys[i].Rows = configdef.Low, "Common", configdef.RowsStay

@@ -14,7 +14,7 @@ func (n *node) findLabels(ctx context.Context, isWorker bool) map[string]string 
 	labels := map[string]string{}
 	if isWorker {
 		labels = runtimes.Detect(ctx)
-		labels[config.DeliveriesLabel] = "true"
+		labels[config.DeliveriesLabel], labels[config.MasksLabel] = "true", "true"
 	}
 	maps.Copy(labels, labelsOf(n.v))
 	return labels

@@ -119,7 +119,11 @@ func (r *parkedReader) distribute(msgs []kafka.Fetched, drains map[parked.QueueI
 			d.readTo = msgs[i].Offset
 			delete(takers, e.Queue)
 		default:
-			d.push(waitingEntry{message: *e.Message, number: e.Number, rows: 1, timeMS: cmp.Or(e.TimeMS, d.queue.SinceMS)})
+			read := []kafka.Fetched{*e.Message}
+			if err := r.Settings.Masks.Rewrite(r.Converters, read); err != nil {
+				return err
+			}
+			d.push(waitingEntry{message: read[0], number: e.Number, rows: 1, timeMS: cmp.Or(e.TimeMS, d.queue.SinceMS)})
 		}
 	}
 	return nil

@@ -374,6 +374,9 @@ func (l *loop) poll(ctx context.Context) (msgs []kafka.Fetched, late bool, err e
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		return nil, true, nil
 	}
+	if err == nil {
+		err = l.Settings.Masks.Rewrite(l.Converters, msgs)
+	}
 	return msgs, false, err
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/internal/function/hosting"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline/remask"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/deadletter"
 )
@@ -72,6 +73,8 @@ type Settings struct {
 	WholeTables *regexp.Regexp
 	// ParkRows is true if a sink of events holds back only the key of a rejected row.
 	ParkRows bool
+	// Masks must get each message that the task reads from its input. It may be nil.
+	Masks *remask.Masker
 	// StepRetry, if set, limits the retries of a step in place, unless Retry has a limit.
 	StepRetry time.Duration
 }

@@ -67,8 +67,10 @@ func (l *loop) restore(ctx context.Context, m *kafka.Fetched) error {
 	if err == nil && first[tp] <= at.offset {
 		from, end := map[kafka.TopicPartition]int64{tp: at.offset}, map[kafka.TopicPartition]int64{tp: at.offset + 1}
 		err = kafka.ReadRange(ctx, l.Kafka, kafka.ConsumerOptions{}, from, end, func(x kafka.Fetched) error {
-			*m = x
-			return nil
+			read := []kafka.Fetched{x}
+			err := applyMasks(l.Deps, read)
+			*m = read[0]
+			return err
 		})
 	}
 	if err != nil {

@@ -260,9 +260,9 @@ func (h *heldRow) editIn(inputs []*input) (in *input, e *edit, err error) {
 		return nil, nil, errDamaged
 	}
 	e = &edit{key: string(h.Key), stored: h.Row}
-	e.old, err = inputs[at].row(e.key)
+	err = inputs[at].readOld(e)
 	if err == nil {
-		e.row, err = decodeRow(h.Row)
+		e.row, _, err = inputs[at].readRow(h.Row)
 	}
 	return inputs[at], e, err
 }
@@ -289,7 +289,7 @@ func (b *backlog) repeat(ctx context.Context, in *input, held *heldRow, e *edit)
 	}
 	g.transaction, g.timeMS = held.Transaction, held.TimeMS
 	if err == nil && e.old == nil && in == g.replaced {
-		e.old, err = decodeRow(held.Partial)
+		e.old, _, err = in.readRow(held.Partial)
 	}
 	if err != nil || e.old == nil && e.row == nil {
 		return err

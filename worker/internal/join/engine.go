@@ -65,6 +65,7 @@ type engine struct {
 	backlog     backlog
 	// lacksOld is set if the old values of the marked results are unknown.
 	lacksOld bool
+	stale    *staleRows
 }
 
 // address writes the marked results if the next ones have another audience.
@@ -175,6 +176,7 @@ func (g *engine) inputsOf(topic string, label tableevent.Label, stream bool) ([]
 
 // Process implements pipe.Operator. The other tables of a stream pass unchanged.
 func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err error) {
+	g.stale.noteInput(g.tx, m.Offset)
 	label, stream := tableevent.StreamOf(m)
 	if !stream {
 		label.Topic = m.Topic

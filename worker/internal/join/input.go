@@ -28,6 +28,10 @@ type input struct {
 	// apply must call store once, and mark the results that the edit changes.
 	apply func(context.Context, *edit) error
 
+	// stale is nil unless a new mask applies to the stored rows. It spares the columns in matched.
+	stale   *staleRows
+	matched []string
+
 	shape shape
 	key   []string // the names of the primary key's columns, sorted
 }
@@ -56,6 +60,8 @@ type edit struct {
 	stored   []byte // of row
 	// isUnsure means that old has guessed values.
 	isUnsure bool
+	// isStale means that the stored row, and so its last results, lack a mask that old has.
+	isStale bool
 }
 
 func stateKey(parts ...string) string { return strings.Join(parts, "\x00") }
@@ -135,7 +141,14 @@ func (in *input) adoptKey(t *record.Table) {
 
 // row returns a stored row, or nil.
 func (in *input) row(key string) (change.Row, error) {
-	return decodeRow(in.tx.Get(stateKey("r", in.name, key)))
+	row, _, err := in.readRow(in.tx.Get(stateKey("r", in.name, key)))
+	return row, err
+}
+
+// readOld sets the old row of an edit.
+func (in *input) readOld(e *edit) (err error) {
+	e.old, e.isStale, err = in.readRow(in.tx.Get(stateKey("r", in.name, e.key)))
+	return err
 }
 
 func (in *input) store(e *edit) { in.tx.Put(stateKey("r", in.name, e.key), e.stored) }
@@ -161,7 +174,7 @@ func (in *input) editOf(m *kafka.Fetched, c *change.Change) (e *edit, err error)
 		return nil, fmt.Errorf("the %s lacks column %s of the primary key", c.Op, name)
 	}
 	e = &edit{key: in.keyText(c.Row, in.key)}
-	if e.old, err = in.row(e.key); err != nil || c.Op == change.Delete {
+	if err := in.readOld(e); err != nil || c.Op == change.Delete {
 		return e, err
 	}
 	e.row = make(change.Row, 0, len(c.Table.Columns))
@@ -187,7 +200,7 @@ func (in *input) editOf(m *kafka.Fetched, c *change.Change) (e *edit, err error)
 }
 
 func (e *edit) changesNothing() bool {
-	return !e.isUnsure && slices.EqualFunc(e.old, e.row, func(a, b *change.Field) bool {
+	return !e.isUnsure && !e.isStale && slices.EqualFunc(e.old, e.row, func(a, b *change.Field) bool {
 		return a.Name == b.Name && a.Type == b.Type && bytes.Equal(a.Value, b.Value)
 	})
 }
@@ -242,7 +255,7 @@ func (in *input) count(ctx context.Context, before int64) (all, older int64, err
 
 // eachRow calls visit with an edit that deletes each stored row. It commits after each chunk, so visit must be safe to
 // repeat after a crash.
-func (in *input) eachRow(ctx context.Context, visit func(e *edit, place []byte) error) (err error) {
+func (in *input) eachRow(ctx context.Context, visit func(e *edit, stored []byte) error) (err error) {
 	prefix := stateKey("r", in.name, "")
 	for after := ""; err == nil; err = in.tx.Checkpoint(ctx) {
 		entries := in.tx.Scan(prefix, after, chunkRows)
@@ -252,8 +265,8 @@ func (in *input) eachRow(ctx context.Context, visit func(e *edit, place []byte) 
 		for _, entry := range entries {
 			after = entry.Key
 			e := &edit{key: entry.Key[len(prefix):]}
-			if e.old, err = decodeRow(entry.Value); err == nil {
-				err = visit(e, entry.Value[:placeBytes])
+			if e.old, _, err = in.readRow(entry.Value); err == nil {
+				err = visit(e, entry.Value)
 			}
 			if err != nil {
 				return err

@@ -75,11 +75,15 @@ func New(d runner.Deps, tx Transaction, root *regexp.Regexp, parts []Part) (pipe
 		p := &part{Part: config, cache: map[string]match{}}
 		in := &input{
 			name: p.Name, pattern: p.Table, needs: slices.Concat(p.On, p.Columns), whole: len(p.Columns) == 0,
-			apply: func(ctx context.Context, e *edit) error { return j.editPart(ctx, p, e) },
+			matched: p.On, apply: func(ctx context.Context, e *edit) error { return j.editPart(ctx, p, e) },
 		}
 		p.rows, p.roots = index{in, p.Name, p.On}, index{j.root, "." + p.Name, p.RootOn}
 		j.root.needs = append(j.root.needs, p.RootOn...)
 		j.parts, j.inputs = append(j.parts, p), append(j.inputs, in)
+	}
+	j.root.matched = j.root.needs
+	if err := j.openStaleRows(); err != nil {
+		return nil, err
 	}
 	return j, j.open()
 }

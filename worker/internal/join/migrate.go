@@ -77,10 +77,11 @@ func (g *engine) migrate(ctx context.Context, in *input, t *record.Table, column
 		return err
 	}
 	in.shape.Table, g.table = t, nil
-	return in.eachRow(ctx, func(e *edit, place []byte) error {
+	return in.eachRow(ctx, func(e *edit, stored []byte) error {
 		e.row = m.apply(e.old)
-		partition, offset := placeOf(place)
-		e.stored = encodeRow(partition, offset, e.row)
+		partition, offset := placeOf(stored)
+		unmasked, _ := decodeRow(stored) // eachRow has decoded it. Its place says which masks it has
+		e.stored = encodeRow(partition, offset, m.apply(unmasked))
 		if in == g.replaced && in.shape.Stream { // the sinks get the event, and change their tables themselves
 			in.store(e)
 			return nil
