@@ -1,6 +1,7 @@
 package herder
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -364,4 +365,22 @@ func (c pipelineCluster) StartAtEnd(ctx context.Context, connector, topic string
 		}
 		return admin.CommitGroup(ctx, c.Kafka().Names.Group(connector, ""), offsets)
 	})
+}
+
+// TopicRange implements pipeline.Cluster.
+func (c pipelineCluster) TopicRange(ctx context.Context, topic string) (first, end int64, err error) {
+	err = c.withAdmin(ctx, func(admin *kafka.Admin) error {
+		topics, err := admin.Topics(ctx) // asking for the topic itself could create it
+		if err != nil || !slices.Contains(topics, topic) {
+			return cmp.Or(err, kafka.ErrUnknownTopic)
+		}
+		firsts, err := admin.ListOffsets(ctx, topic, kafka.Earliest)
+		if err != nil {
+			return err
+		}
+		ends, err := admin.ListOffsets(ctx, topic, kafka.Latest)
+		first, end = firsts[kafka.TopicPartition{Topic: topic}], ends[kafka.TopicPartition{Topic: topic}]
+		return err
+	})
+	return first, end, err
 }

@@ -12,7 +12,7 @@ type ReplayRequest struct {
 	Since string `json:"since"`
 	// Partial begins at the earliest possible time if Since is before it.
 	Partial bool `json:"partial,omitempty"`
-	// AcrossEdits also sends changes from before an edit of the steps or the condition.
+	// AcrossEdits also sends changes from before an edit that a replay cannot apply, such as a new filter.
 	AcrossEdits bool `json:"across_edits,omitempty"`
 	// DryRun only describes the replay.
 	DryRun bool `json:"dry_run,omitempty"`

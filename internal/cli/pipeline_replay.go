@@ -35,7 +35,7 @@ func pipelineReplayCommand(c *client) *cobra.Command {
 	f.StringVar(&in.Since, "since", "", "Start: a time (2026-01-31T12:00:00Z), or an age (2h).")
 	f.BoolVar(&in.DryRun, "dry-run", false, "Only describe the replay.")
 	f.BoolVar(&in.Partial, "partial", false, "Begin at the earliest possible time if --since is before it.")
-	f.BoolVar(&in.AcrossEdits, "across-edits", false, "Also send changes from before an edit of steps or the condition.")
+	f.BoolVar(&in.AcrossEdits, "across-edits", false, "Also send changes from before a new filter or function.")
 	_ = cmd.MarkFlagRequired("since")
 	return cmd
 }

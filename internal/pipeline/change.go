@@ -169,6 +169,7 @@ func (c *change) continueStreams(ctx context.Context, l *layout) bool {
 	}
 	newSteps = newSteps || slices.Contains(c.sourceNames(), c.stranded)
 	c.addLoad("", slices.Concat(changedTables(before.spec.Steps, c.spec.Steps), newlyApproved(before.spec, c.spec)))
+	c.addLoad("", newlyProtected(before.spec, c.spec))
 	formers := c.formerEventTargets(before)
 	for _, t := range c.targets {
 		kept := c.continues(alike, l, t.Name) && t.Name != c.stranded && !c.old.hasLost(t.Name)
@@ -356,5 +357,5 @@ func (c *change) replaced() *Pipeline {
 func (c *change) needsStop() bool {
 	hasWork := len(c.loads)+len(c.switched)+len(redirectedSinks(c.old, c.next)) > 0
 	hasOtherMembers := len(c.replaced().Members) > 0 || len(c.next.Members) != len(c.old.Members)
-	return c.action == api.PlanReload || c.action != api.PlanCreate && (hasWork || hasOtherMembers)
+	return c.action == api.PlanReload || c.action != api.PlanCreate && (hasWork || hasOtherMembers || c.endsEras())
 }

@@ -26,13 +26,8 @@ func (s *Service) drain(ctx context.Context, c *change) error {
 	if err := s.refuseHeld(ctx, c); err != nil {
 		return err
 	}
-	for _, m := range c.old.With(api.RoleSource) {
-		if err := s.cluster.Stop(ctx, m.Name); err != nil {
-			return err
-		}
-		if err := s.cluster.AwaitStop(ctx, m.Name); err != nil {
-			return err
-		}
+	if err := s.stopSources(ctx, c.old); err != nil {
+		return err
 	}
 	admin, err := kafka.NewAdmin(ctx, s.cluster.Kafka())
 	if err != nil {
@@ -53,6 +48,18 @@ func (s *Service) drain(ctx context.Context, c *change) error {
 		}
 	}
 	return s.refuseHeld(ctx, c)
+}
+
+func (s *Service) stopSources(ctx context.Context, p *Pipeline) error {
+	for _, m := range p.With(api.RoleSource) {
+		if err := s.cluster.Stop(ctx, m.Name); err != nil {
+			return err
+		}
+		if err := s.cluster.AwaitStop(ctx, m.Name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // refuseHeld refuses a change if a switched target would lack changes at the ends of its topics. It also

@@ -18,12 +18,16 @@ type Feed struct {
 	// JoinedMS is when the target has begun to read its present topics, at the offsets Joined.
 	JoinedMS int64   `json:"joined_ms,omitempty"`
 	Joined   offsets `json:"joined,omitempty"`
-	// UpstreamMS is the last edit of the sources or steps whose results are in these topics.
+	// UpstreamMS is the last edit of the sources or steps whose effect the target cannot repeat for the
+	// earlier records in these topics.
 	UpstreamMS int64 `json:"upstream_ms,omitempty"`
+	// MaskedMS is the last edit of these, whatever its effect.
+	MaskedMS int64 `json:"masked_ms,omitempty"`
 	// UnrecordedMS is the last change of their configs by a release that stores no feeds.
 	UnrecordedMS int64 `json:"unrecorded_ms,omitempty"`
-	// AddedMS and RemovedMS are the last edits that may have added or removed tables of the pipeline.
-	AddedMS   int64 `json:"added_ms,omitempty"`
+	// AddedMS is the last edit that may have added tables to the pipeline.
+	AddedMS int64 `json:"added_ms,omitempty"`
+	// RemovedMS is the same for removed tables. Only the releases without remask have stored it.
 	RemovedMS int64 `json:"removed_ms,omitempty"`
 	// SelectionMS is the last edit of the steps or the condition inside the sink.
 	SelectionMS int64 `json:"selection_ms,omitempty"`
@@ -103,14 +107,14 @@ func nextFeeds(old, next *Pipeline, now time.Time, committed func([]Member) offs
 		if !given {
 			feed = old.Feeds[sink.Name]
 		}
-		if editsStoredRows(old, next, sink) {
+		if outdatesRecords(old, next, senders) {
 			feed.UpstreamMS = now.UnixMilli()
+		}
+		if masksRecords(old, next, sink) {
+			feed.MaskedMS = now.UnixMilli()
 		}
 		if mayAddTables(old.Spec, next.Spec) {
 			feed.AddedMS = now.UnixMilli()
-		}
-		if mayAddTables(next.Spec, old.Spec) {
-			feed.RemovedMS = now.UnixMilli()
 		}
 		if !maps.Equal(rowRules(former), rowRules(sink)) {
 			feed.SelectionMS = now.UnixMilli()

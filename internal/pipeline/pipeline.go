@@ -197,6 +197,9 @@ type Cluster interface {
 	DeleteTopic(ctx context.Context, topic string) error
 	// Kafka returns how to reach the cluster's brokers.
 	Kafka() kafka.Config
+	// TopicRange returns the first offset of a stream topic, and the one after its last record. That
+	// includes open transactions. The error for a missing topic is kafka.ErrUnknownTopic.
+	TopicRange(ctx context.Context, topic string) (first, end int64, err error)
 	// StartAtEnd makes a connector that does not run begin at the present end of a topic, if that exists.
 	StartAtEnd(ctx context.Context, connector, topic string) error
 	// Rewind moves a stopped connector to offsets of stream topics. The offsets in its target become void.

@@ -197,6 +197,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		s.notePolledTables(p)
 		p.checkEventGaps()
 		s.checkUndelivered(ctx, p)
+		p.checkUnmaskable()
 		p.checkContinuityRelease(s.cluster.KnowsContext)
 		s.checkHeldBack(ctx, p)
 		s.checkTransactions(ctx, p)

@@ -1,9 +1,7 @@
 package pipeline
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
@@ -20,8 +18,7 @@ type undelivered struct {
 	isHalted bool
 }
 
-// checkUndelivered warns if an edit drops the changes that wait for a target of events, or does not
-// apply to them.
+// checkUndelivered warns if an edit drops the changes that wait for a target of events.
 func (s *Service) checkUndelivered(ctx context.Context, p *planner) {
 	for _, m := range p.next.With(api.RoleTarget) {
 		old := p.old.member(m.Name)
@@ -55,58 +52,35 @@ func (s *Service) undeliveredTo(ctx context.Context, p *Pipeline, sink Member) (
 	return u
 }
 
+const haltedMessage = "The target is paused or has a problem, so changes may wait for it."
+
 // describe words the waiting changes of the chosen tables, or returns "" if there are none.
 func (u undelivered) describe(planned []api.PlannedTable, isChosen func(table string) bool) string {
 	if held := slices.DeleteFunc(slices.Clone(u.tables), func(t string) bool { return !isChosen(t) }); len(held) > 0 {
 		return "Changes of " + enumerate(held) + " wait for the target."
 	}
 	if u.isHalted && slices.ContainsFunc(planned, func(t api.PlannedTable) bool { return isChosen(t.Table) }) {
-		return "The target is paused or has a problem, so changes may wait for it."
+		return haltedMessage
 	}
 	return ""
 }
 
 func (p *planner) findingsOfUndelivered(sink Member, u undelivered) (found []connectors.Finding) {
 	former := p.old.member(sink.Name).Part
-	isDropped := func(table string) bool { return p.old.delivers(former, table) && !p.next.delivers(sink.Part, table) }
-	if waiting := u.describe(p.out.Tables, isDropped); waiting != "" {
+	wasRead, isRead := readTables(p.old.Spec), readTables(p.next.Spec)
+	isDropped := func(table string) bool {
+		return wasRead(table) && p.old.delivers(former, table) && !(isRead(table) && p.next.delivers(sink.Part, table))
+	}
+	waiting := u.describe(p.out.Tables, isDropped)
+	if waiting == "" && u.isHalted && mayAddTables(p.next.Spec, p.old.Spec) { // the plan lacks a removed table
+		waiting = haltedMessage
+	}
+	if waiting != "" {
 		found = append(found, connectors.Finding{
 			Code:    connectors.CodeChangesMissed,
-			Message: waiting + " It never gets the changes of a table that this edit removes from its tables.",
+			Message: waiting + " It never gets the changes of a table that this edit removes.",
 			Fix: "To deliver them, solve the target's problems, and let " +
 				shell.Command("millrace pipeline wait", p.spec.Name) + " succeed before this edit.",
-		})
-	}
-	return append(found, p.findingsOfBypassedSteps(sink, u)...)
-}
-
-// findingsOfBypassedSteps names the edited steps that will not run on changes already in Kafka. Even
-// a target that has caught up can have such changes at the time of the edit.
-func (p *planner) findingsOfBypassedSteps(sink Member, u undelivered) (found []connectors.Finding) {
-	stored, inSink := p.next.splitRoute(sink)
-	applied, _ := p.old.splitRoute(p.old.member(sink.Name))
-	for _, step := range stored {
-		alike := slices.DeleteFunc(slices.Concat(applied, inSink), func(other Step) bool {
-			return !sameResults(other.PipelineStep, step.PipelineStep)
-		})
-		isUncovered := func(table string) bool {
-			return step.Applies(table) && p.next.delivers(sink.Part, table) &&
-				!slices.ContainsFunc(alike, func(other Step) bool { return other.Applies(table) })
-		}
-		waiting := u.describe(p.out.Tables, isUncovered)
-		isReached := slices.ContainsFunc(p.out.Tables, func(t api.PlannedTable) bool { return isUncovered(t.Table) })
-		if waiting == "" && !isReached {
-			continue
-		}
-		fix := "If they must not arrive as they are, first add a mapping at the end of the target's steps, " +
-			"in a separate edit."
-		if step.Mapping != "" {
-			fix += " If it is the same mapping, new changes pass it twice until you remove it."
-		}
-		found = append(found, connectors.Finding{
-			Code: connectors.CodeChangesMissed, Fix: fix,
-			Message: fmt.Sprintf("%s They have passed the former steps, so the new or changed %s does not apply to them.",
-				cmp.Or(waiting, "Earlier changes may still be in Kafka, on their way to the target."), step.Label),
 		})
 	}
 	return found

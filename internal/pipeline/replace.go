@@ -26,11 +26,16 @@ func (s *Service) carryOut(ctx context.Context, c *change) ([]api.Leftover, erro
 	return s.replace(context.WithoutCancel(ctx), c)
 }
 
-func (s *Service) store(ctx context.Context, c *change) error {
+func (s *Service) store(ctx context.Context, c *change) (err error) {
 	if c.action == api.PlanCreate {
 		return s.cluster.Store(ctx, c.next, "created")
 	}
-	return s.cluster.Store(ctx, c.next, "changed: "+c.fields())
+	next := *c.next
+	next.Members, err = withEras(c.old, c.next, nil, nil)
+	if err != nil {
+		return err
+	}
+	return s.cluster.Store(ctx, &next, "changed: "+c.fields())
 }
 
 // fields lists the changed fields of the spec.
@@ -106,6 +111,9 @@ func (s *Service) storeSuccessor(ctx context.Context, p *Pipeline, c *change) (*
 	if err := s.drain(ctx, c); err != nil {
 		return nil, err
 	}
+	if err := s.deliverUnmaskable(ctx, c); err != nil {
+		return nil, err
+	}
 	if err := s.stop(ctx, p); err != nil {
 		return nil, err
 	}
@@ -121,7 +129,13 @@ func (s *Service) storeSuccessor(ctx context.Context, p *Pipeline, c *change) (*
 	intent := &Intent{
 		Stage: stageStart, After: p.Intent.After, Replaced: c.replaced().Members, Moved: p.Intent.Next.Moved,
 	}
-	return s.storeIntent(ctx, p.successor(), intent, p.Intent.Next.Detail)
+	next := p.successor()
+	members, err := s.closeEras(ctx, c, next)
+	if err != nil {
+		return nil, err
+	}
+	next.Members = members
+	return s.storeIntent(ctx, next, intent, p.Intent.Next.Detail)
 }
 
 // repeatStop is storeSuccessor after an interruption. Sources may have taken records since the

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/pipeline/remask"
 )
 
 // Kafka keeps the records of a pipeline's former definitions. This file finds the edits after which
@@ -44,20 +45,22 @@ func (p *Pipeline) allFeeds(c Cluster) map[string]Feed {
 	return feeds
 }
 
-// editsStoredRows reports whether an edit changes the content of the records that a sink reads.
-func editsStoredRows(old, next *Pipeline, sink Member) bool {
-	former := old.upstreamOf(old.member(sink.Name))
-	if !maps.Equal(rowRules(former...), rowRules(next.upstreamOf(sink)...)) || withdrawsColumns(old.Spec, next.Spec) {
-		return true
-	}
-	// Only the user's keys count: the pipeline changes others when it gets a target or another host.
-	return slices.ContainsFunc(next.With(api.RoleSource), func(m Member) bool {
-		before, after := old.sourceSpec(m.Name), next.sourceSpec(m.Name)
-		if before == nil || after == nil || maps.Equal(before.Config, after.Config) {
+// outdatesRecords reports whether a target must not get earlier records again after an edit, although
+// its senders apply the new masks to them.
+func outdatesRecords(old, next *Pipeline, senders []Member) bool {
+	return slices.ContainsFunc(inputEdits(old, next), func(e inputEdit) bool {
+		if !slices.ContainsFunc(senders, func(m Member) bool { return m.Name == e.reader.Name }) {
 			return false
 		}
-		return m.keys().ChangesRows(before.Config, after.Config) ||
-			!maps.Equal(filterLists(before.Config), filterLists(after.Config))
+		gaps := remask.GapsOf(e.old, e.now)
+		return gaps.Filters || gaps.Loosens || len(e.unmaskable(old, next)) > 0
+	})
+}
+
+// masksRecords reports whether an edit gives a sink's earlier records new masks.
+func masksRecords(old, next *Pipeline, sink Member) bool {
+	return slices.ContainsFunc(inputEdits(old, next), func(e inputEdit) bool {
+		return e.reader.Name == sink.Name && e.changesValues(old, next)
 	})
 }
 

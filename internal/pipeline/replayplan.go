@@ -27,20 +27,16 @@ const (
 		"retention.ms limit them, and pipeline reload removes them"
 	gapJoined   = "the target was added later, or has got new topics"
 	gapWhole    = "the target's per or tables were edited later, so earlier transactions may be incomplete"
-	gapUpstream = "the pipeline was edited later, and Kafka has the results of its former steps and source " +
-		"settings, so a new mask, exclusion or condition would not apply. --across-edits accepts that"
-	gapFunction = "a step's function has got another version later, and Kafka has the results of the former one, so " +
-		"a new mask would not apply. --across-edits accepts that"
+	gapUpstream = "a later edit has added a filter or function, removed a mask, or changed the source's config, and " +
+		"Kafka has the results of the former steps. --across-edits accepts that, and still applies new mappings and protect"
+	gapFunction = "a step's function has got another version later, and Kafka has the results of the former one. " +
+		"Add the columns that it now hides to protect, and use --across-edits"
 	gapUnrecorded = "the pipeline was edited later, before the upgrade of Millrace (see millrace cluster history). " +
 		"If that has added a mask or removed a table, Kafka still has the former values. --across-edits accepts that"
-	gapRemoved = "Kafka has changes of a table that was removed from the pipeline later. To leave it out, list the " +
-		"others in the target's tables. --across-edits sends it too"
-	gapRemovedUnchecked = "the pipeline's tables were edited later, and the earlier records could not be searched " +
-		"for changes of a removed table. --across-edits accepts that"
-	gapRename = "the target's steps or condition were edited after a rename, so a mask may miss the former name. " +
+	gapRename = "steps or the condition were edited after a rename, so a mask may miss the former name. " +
 		"--across-edits accepts that"
-	gapUnchecked = "the target's steps or condition were edited later, and the earlier records could not be searched " +
-		"for a rename that a mask would miss. --across-edits accepts that"
+	gapUnchecked = "steps or the condition were edited later, and the earlier records could not be searched for a " +
+		"rename that a mask would miss. --across-edits accepts that"
 	gapIDs = "the target's steps or condition were edited later, so rows that share a record may " +
 		"get each other's ids. --across-edits accepts that"
 )
@@ -51,8 +47,6 @@ type replayPlanner struct {
 	acrossEdits bool
 	// functionMS is when the steps before the senders have got the present versions of their functions.
 	functionMS int64
-	// reads reports whether a table is still in the pipeline.
-	reads func(table string) bool
 	// gets reports whether a message is of the target's tables and origins.
 	gets           func(*kafka.Fetched) bool
 	sinceMS, nowMS int64
@@ -67,7 +61,7 @@ func newReplayPlanner(c Cluster, p *Pipeline, t target, since time.Time, acrossE
 	sink := p.End(t.Name)
 	return &replayPlanner{
 		feed: p.allFeeds(c)[sink.Name], functionMS: latestEdits(c, p.upstreamOf(sink)...).FunctionMS,
-		acrossEdits: acrossEdits, reads: readTables(p.Spec), gets: t.messageFilter(),
+		acrossEdits: acrossEdits, gets: t.messageFilter(),
 		sinceMS: since.UnixMilli(), earliestMS: since.UnixMilli(), nowMS: time.Now().UnixMilli(),
 	}
 }
@@ -110,12 +104,14 @@ func (t target) messageFilter() func(*kafka.Fetched) bool {
 }
 
 func (p *Pipeline) replayNotes(t target, sink Member) (notes []string) {
-	// The time of the last edit is no proof: a function can get a new version, a transaction can span
-	// the edit, and the source's clock can be ahead.
+	// The time of the last deployment is no proof: a transaction can span it, and the source's clock can
+	// be ahead.
 	stored, _ := p.splitRoute(sink)
 	for _, step := range stored {
-		notes = append(notes, fmt.Sprintf("The replay sends the stored results of %s, which does not run again. "+
-			"A mask that it has got since then does not apply.", step.Label))
+		if runsFunction(step.Keys) {
+			notes = append(notes, fmt.Sprintf("The replay sends the stored results of %s, which does not run again. "+
+				"A mask that it has got since then applies only to the columns in protect.", step.Label))
+		}
 	}
 	if t.Class != "" {
 		notes = append(notes, "A plugin that stores offsets in its own system may drop the replayed changes.")
@@ -180,59 +176,35 @@ func (pl *replayPlanner) startIn(ctx context.Context, topic string, stream *rewi
 	if pl.acrossEdits {
 		return stream.StartAt(ctx, fromMS)
 	}
+	unrecordedMS := max(pl.feed.UnrecordedMS, pl.feed.RemovedMS)
 	pl.limit(pl.feed.UpstreamMS, gapUpstream)
-	pl.limit(pl.feed.UnrecordedMS, gapUnrecorded)
+	pl.limit(unrecordedMS, gapUnrecorded)
 	pl.limit(pl.functionMS, gapFunction)
-	return pl.startAfterHazards(ctx, stream, max(fromMS, pl.feed.UpstreamMS, pl.feed.UnrecordedMS, pl.functionMS))
+	return pl.startAfterHazards(ctx, stream, max(fromMS, pl.feed.UpstreamMS, unrecordedMS, pl.functionMS))
 }
 
 // startAfterHazards returns the offset at fromMS. If a later edit makes the messages before it unsafe
 // to send, it returns the offset at that edit.
 func (pl *replayPlanner) startAfterHazards(ctx context.Context, stream *rewind.Stream, fromMS int64) (int64, error) {
+	editMS := max(pl.feed.SelectionMS, pl.feed.MaskedMS)
 	start, err := stream.StartAt(ctx, fromMS)
+	if err != nil || fromMS >= editMS {
+		return start, err
+	}
+	end, err := stream.StartAt(ctx, editMS)
 	if err != nil {
 		return 0, err
 	}
-	for _, edit := range []struct {
-		ms     int64
-		search func(ctx context.Context, log rewind.Log, from, to int64) string
-	}{{pl.feed.RemovedMS, pl.findRemovedTable}, {pl.feed.SelectionMS, pl.findHazard}} {
-		if fromMS >= edit.ms {
-			continue
-		}
-		end, err := stream.StartAt(ctx, edit.ms)
-		if err != nil {
-			return 0, err
-		}
-		if gap := edit.search(ctx, stream, start, end); gap != "" {
-			pl.limit(edit.ms, gap)
-			start, fromMS = end, edit.ms
-		}
+	if gap := pl.findHazard(ctx, stream, start, end, fromMS < pl.feed.SelectionMS); gap != "" {
+		pl.limit(editMS, gap)
+		return end, nil
 	}
 	return start, nil
 }
 
-// findRemovedTable returns a reason if the target would get rows of a removed table, or "". A sink
-// does not know the pipeline's tables.
-func (pl *replayPlanner) findRemovedTable(ctx context.Context, log rewind.Log, from, to int64) (gap string) {
-	ctx, cancel := context.WithTimeout(ctx, hazardSearchTime)
-	defer cancel()
-	err := log.Read(ctx, from, to, func(m *kafka.Fetched) bool {
-		label, _ := tableevent.StreamOf(m)
-		isRow := label.Table != "" && !tableevent.Is(m)
-		if isRow && !pl.reads(label.Table) && pl.gets(m) {
-			gap = gapRemoved
-		}
-		return gap == ""
-	})
-	if err != nil {
-		return gapRemovedUnchecked
-	}
-	return gap
-}
-
-// findHazard returns a reason why edited steps must not get earlier messages, or "".
-func (pl *replayPlanner) findHazard(ctx context.Context, log rewind.Log, from, to int64) (gap string) {
+// findHazard returns a reason why edited steps must not get earlier messages, or "". selects means
+// that an edit may have changed which rows the target gets.
+func (pl *replayPlanner) findHazard(ctx context.Context, log rewind.Log, from, to int64, selects bool) (gap string) {
 	ctx, cancel := context.WithTimeout(ctx, hazardSearchTime)
 	defer cancel()
 	err := log.Read(ctx, from, to, func(m *kafka.Fetched) bool {
@@ -241,7 +213,7 @@ func (pl *replayPlanner) findHazard(ctx context.Context, log rewind.Log, from, t
 			if e, err := tableevent.Decode(m); err == nil && e.Rename != nil {
 				gap = gapRename
 			}
-		case pl.gets(m) && len(rowchange.Split(*m)) > 1: // ids count only the selected rows of a message
+		case selects && pl.gets(m) && len(rowchange.Split(*m)) > 1: // ids count only the selected rows
 			gap = gapIDs
 		}
 		return gap != gapRename

@@ -92,14 +92,12 @@ func TestPlanWarnsOfUndeliveredChanges(t *testing.T) {
 		waiting undelivered
 		want    string
 	}{
-		"dropped table":  {narrowed, a, "never gets"},
-		"kept table":     {narrowed, b, "[]"},
-		"halted target":  {narrowed, undelivered{isHalted: true}, "may wait"},
-		"masked table":   {masked, a, "step 1 does not apply"},
-		"unmasked table": {masked, b, "Earlier changes may still be in Kafka"},
-		"no held change": {masked, undelivered{}, "step 1 does not apply"},
-		"other table":    {eventFile("[]", strings.Replace(mask, "[a]", "[b]", 1)), a, "[]"},
-		"mask in sink":   {eventFile("/a'", "/a', steps: "+mask), a, "[]"},
+		"dropped table": {narrowed, a, "never gets"},
+		"kept table":    {narrowed, b, "[]"},
+		"halted target": {narrowed, undelivered{isHalted: true}, "may wait"},
+		"masked table":  {masked, a, "[]"},
+		"removed table": {eventFile("shop,", "shop, exclude: [a],"), a, "never gets"},
+		"mask in sink":  {eventFile("/a'", "/a', steps: "+mask), a, "[]"},
 	} {
 		change, err := NewService(storedOnly{stored: healing(t, eventFile())}).prepare(t.Context(), mustParse(t, c.file))
 		if err != nil {
@@ -110,25 +108,6 @@ func TestPlanWarnsOfUndeliveredChanges(t *testing.T) {
 		if !strings.Contains(got, c.want) || len(change.switched) > 0 {
 			t.Errorf("%s: got %s, and drains %v", name, got, change.switched)
 		}
-	}
-}
-
-func TestEditOfATargetsStepConnectorIsAnnounced(t *testing.T) {
-	t.Parallel()
-	file := func(column string) string {
-		return eventFile("/a'", `/a', steps: [{mapping: 'row.without("`+column+`")', on_error: park}]`)
-	}
-	change, err := NewService(storedOnly{stored: healing(t, file("x"))}).prepare(t.Context(), mustParse(t, file("y")))
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := &planner{change: change, out: &api.PipelinePlan{Tables: []api.PlannedTable{{Table: "public.a"}}}}
-	sink := change.next.End("target")
-	if got := fmt.Sprint(p.findingsOfUndelivered(sink, undelivered{})); !strings.Contains(got, "does not apply") {
-		t.Errorf("the plan says %s", got)
-	}
-	if got := fmt.Sprint(change.next.replayNotes(change.target("target"), sink)); !strings.Contains(got, "mask") {
-		t.Errorf("a replay says %s", got)
 	}
 }
 

@@ -351,7 +351,7 @@ func TestReplayNamesItsGaps(t *testing.T) {
 	if len(selected) != 1 {
 		t.Errorf("the new condition has selected %q", selected)
 	}
-	r.edit("pipeline: p,", `pipeline: p, steps: [{mapping: "row.without('note')", tables: [orders]}],`)
+	r.edit("pipeline: p,", `pipeline: p, steps: [{mapping: "row.id > 0", tables: [orders]}],`)
 	r.wait("p")
 	r.refuses("first", since, "former steps")
 	requireTexts(t, "across", r.during(func() { r.replay("first", since, "--across-edits") })["first"], selected...)

@@ -44,9 +44,7 @@ func TestSkipForOneTarget(t *testing.T) {
 
 	const mask = `{mapping: "row.change('status', 'masked')"}`
 	warns("public.a wait for the target. It never gets", file("", "tables: [b]"))
-	warns("step 1 does not apply", file(mask, ""))
 	n.apply(file(mask, ""))
-	n.apply(file(mask, "steps: ["+mask+"]"))
 	n.wait("p")
 	says("masked", "topic", "tail", "two", "--from-beginning", "--follow=false")
 	n.Kill()
