@@ -15,7 +15,8 @@ var packageShards = []suite{
 			"internal/console": all, "internal/format/...": all, "internal/function/...": all,
 			"internal/host/...": all, "internal/migrate": all, "internal/network/...": all, "internal/node": all,
 			"internal/pipeline": all, "internal/pipeline/guard": all, "internal/pipeline/rewind": all,
-			"internal/telemetry/...": all, "internal/verify/contract": all, "internal/verify/derive": all,
+			"internal/pipeline/remask": all,
+			"internal/telemetry/...":   all, "internal/verify/contract": all, "internal/verify/derive": all,
 			"internal/verify/pairing": all, "proto/...": all, "sdk/go/...": all,
 			"connectors": all, "connectors/configdef": all, "connectors/record": all, "connectors/transform/...": all,
 		},
@@ -302,7 +303,9 @@ var pipelineShards = []suite{
 			TestEditsKeepEvents TestNewSourceKeepsEvents TestMovedSourceKeepsEvents TestNewDestinationAndPurge
 			TestKeylessReloadKeepsEvents TestReloadEndsOpenRepair TestReloadRescuesBesideEvents
 			TestAddedOriginKeepsEvents TestEventsOutlastAnEditedJoin
-			TestReplayOfOtherTargets TestReplayKeepsWaitingChanges TestReplayNamesItsGaps TestReplayOfTwoSources`},
+			TestReplayOfOtherTargets TestReplayKeepsWaitingChanges TestReplayNamesItsGaps TestReplayOfTwoSources
+			TestStricterMaskCoversWaitingChanges TestStricterMaskCoversJoins TestProtectCoversANewFunction
+			TestExcludedColumnLeavesWaitingChanges`},
 	},
 	{
 		name: "analytics", subject: "copies for analysts: types, layouts and TPC-H",
