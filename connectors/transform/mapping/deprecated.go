@@ -21,7 +21,7 @@ func ChangedColumns(text string) (columns []string, known bool) {
 // Deprecated: Use Mapping.Usage.
 func Mentions(text string) (names []string) { return exprcolumns.Analyze(text).Mentions }
 
-// MaskedColumns returns the columns that the mapping changes or removes without a test with has(…).
+// MaskedColumns returns the columns that the mapping changes or removes without a has(…).
 //
 // Deprecated: Use Mapping.Usage.
 func (m *Mapping) MaskedColumns() []string { return m.usage.Masked }
@@ -62,7 +62,7 @@ func WhenColumns(text string) (columns []string) { return exprcolumns.Analyze(te
 // Deprecated: Use Mapping.Usage.
 func ReadsContext(text string) bool { return exprcolumns.Analyze(text).Uses(contextName) }
 
-// Operands returns the columns that an expression reads, each with the constants of its comparisons.
+// Operands returns the columns that an expression reads, with their compared constants.
 //
 // Deprecated: Use Mapping.Usage.
 func Operands(text string) map[string][]any {

@@ -228,10 +228,8 @@ func firstMisfit(wanted []*types.Type, operands []operand) int {
 // accessedColumn returns the x of row.x and row["x"], or "".
 func accessedColumn(e ast.Expr) string {
 	of, name := exprcolumns.NamedMember(e)
-	if of == nil || e.AsCall().FunctionName() == operators.In {
-		return ""
-	}
-	if !slices.Contains([]string{"row", "after", "before", "key"}, of.AsIdent()) {
+	isAccess := of != nil && e.AsCall().FunctionName() != operators.In
+	if !isAccess || !slices.Contains([]string{"row", "after", "before", "key"}, of.AsIdent()) {
 		return ""
 	}
 	return name

@@ -30,8 +30,8 @@ func IsDeterministic(text string) bool {
 	return m.usage.Stable && (m.OnRows() || usesRows)
 }
 
-// EditsOnlyNewRows reports whether a record mapping may replace the new rows of a message, and leave
-// its old values as they are. Only a text, as in value.with("data", …), can name the replaced member.
+// EditsOnlyNewRows reports whether a record mapping may replace the new rows of a message, and
+// leave its old values. Only a text, as in value.with("data", …), can name the replaced member.
 func EditsOnlyNewRows(text string) bool {
 	usage := exprcolumns.Analyze(text)
 	if _, usesRows := usage.Changed(); usage.Invalid || usesRows {

@@ -28,7 +28,7 @@ type When struct {
 	usage   exprcolumns.Usage
 }
 
-// Usage describes the use that the condition makes of columns. The caller must not change its lists.
+// Usage describes the condition's use of columns. The caller must not change its lists.
 func (w *When) Usage() exprcolumns.Usage { return w.usage }
 
 // WhenInput has the variables of a When. Row and Before are JSON objects.
@@ -104,7 +104,7 @@ func (w *When) Selects(ctx context.Context, in *WhenInput) (bool, error) {
 	return selected, err
 }
 
-// Literal is a constant with which a condition compares row.COLUMN.
+// Literal is a constant with which a condition compares a column.
 type Literal struct {
 	Column string
 	// Value is a string, a number or a bool. It is true for a column that is the whole condition.
@@ -113,23 +113,14 @@ type Literal struct {
 
 // WhenLiterals returns the comparisons of a condition's columns with constants.
 func WhenLiterals(text string) (list []Literal) {
-	add := func(column ast.Expr, value any) {
-		if member := column.AsSelect(); column.Kind() == ast.SelectKind && member.Operand().AsIdent() == "row" {
-			list = append(list, Literal{member.FieldName(), value})
+	usage := exprcolumns.Analyze(text)
+	for _, column := range usage.Read {
+		for _, value := range usage.Compared[column] {
+			list = append(list, Literal{column, value})
+		}
+		if usage.BuildsOnlyFromColumn && !usage.Branches {
+			list = append(list, Literal{column, true})
 		}
 	}
-	whole := exprcolumns.Parse(text)
-	add(whole, true)
-	ast.PreOrderVisit(whole, ast.NewExprVisitor(func(e ast.Expr) {
-		call := e.AsCall()
-		if !slices.Contains([]string{"_==_", "_!=_", "_<_", "_<=_", "_>_", "_>=_"}, call.FunctionName()) {
-			return
-		}
-		for i, operand := range call.Args() {
-			if operand.Kind() == ast.LiteralKind {
-				add(call.Args()[1-i], operand.AsLiteral().Value())
-			}
-		}
-	}))
 	return list
 }

@@ -95,38 +95,22 @@ func (r *reads) isVolatile(e ast.Expr) bool { return r.volatile[e.ID()] }
 
 // visitOperands visits the children of a node, each in its scope, and returns them.
 func (r *reads) visitOperands(e ast.Expr, locals scope) []ast.Expr {
-	call := e.AsCall()
-	outer, inner := slices.Concat(call.Args(), e.AsList().Elements()), []ast.Expr(nil)
-	if call.IsMemberFunction() && slices.Contains(binders, call.FunctionName()) && len(outer) > 1 {
-		if call.FunctionName() == "bind" {
-			outer, inner = outer[1:2:2], outer[2:]
-		} else {
-			outer, inner = nil, outer[1:]
+	call, operands := e.AsCall(), []ast.Expr(nil)
+	isBinder := call.IsMemberFunction() && slices.Contains(binders, call.FunctionName()) && len(call.Args()) > 1
+	for i, operand := range ast.NavigateExpr(&ast.AST{}, e).Children() { // a call's target comes first
+		if isBinder && i == 1 {
+			continue // it declares the local name
 		}
-	}
-	if call.IsMemberFunction() {
-		outer = append(outer, call.Target())
-	}
-	if e.Kind() == ast.SelectKind {
-		outer = append(outer, e.AsSelect().Operand())
-	}
-	for _, entry := range e.AsMap().Entries() {
-		outer = append(outer, entry.AsMapEntry().Key(), entry.AsMapEntry().Value())
-	}
-	for _, field := range e.AsStruct().Fields() {
-		outer = append(outer, field.AsStructField().Value())
-	}
-	for _, operand := range outer {
+		// The second argument of bind is the local's value, and so is outside its scope.
+		if isBinder && i > 1 && (call.FunctionName() != "bind" || i > 2) {
+			locals = maps.Clone(locals)
+			locals[call.Args()[0].AsIdent()] = r.boundBy(call)
+			delete(locals, "") // the argument is no name
+		}
 		r.visit(operand, locals)
+		operands = append(operands, operand)
 	}
-	if len(inner) > 0 && call.Args()[0].Kind() == ast.IdentKind {
-		locals = maps.Clone(locals)
-		locals[call.Args()[0].AsIdent()] = r.boundBy(call)
-	}
-	for _, operand := range inner {
-		r.visit(operand, locals)
-	}
-	return append(outer, inner...)
+	return operands
 }
 
 // boundBy returns the variable for which the local name of a binder stands.

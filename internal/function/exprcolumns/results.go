@@ -156,7 +156,7 @@ func (w *results) build(e ast.Expr, volatile bool) {
 	}
 }
 
-// nameOf returns the name of a column that an edit or a new row writes, and notes if it is volatile.
+// nameOf returns the name of a written column, and notes if that column is volatile.
 func (w *results) nameOf(e ast.Expr, volatile bool) (name string, ok bool) {
 	name, ok = ConstantText(e)
 	switch {
