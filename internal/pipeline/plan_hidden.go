@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
-// A misspelled name in a list of columns to hide lets the intended values through. This file has the
-// one check of all such lists, and the lists of mappings. plan_hidden_keys.go has those of configs.
+// A misspelled name in a list of columns to hide lets the intended values through. This file has
+// the one check of all such lists, and the lists of mappings. plan_hidden_keys.go has the others.
 
 // hidingList is a list of columns to hide, with the names that it could mean.
 type hidingList struct {

@@ -17,6 +17,9 @@ import (
 
 const keyColumnExclude, keyFieldExclude, keyOmitColumns = "column.exclude.list", "field.exclude.list", "omit.columns"
 
+// hidingKeys has the keys with which a class of transforms hides fields.
+var hidingKeys = map[string][]string{"MaskField": {"fields"}, "ReplaceField": {"exclude", "blacklist"}}
+
 // envelopeMembers are the fields that a transform finds in a change.
 var envelopeMembers = []string{"before", "after", "source", "op", "ts_ms", "ts_us", "ts_ns", "transaction"}
 
@@ -98,8 +101,8 @@ func (p *planner) checkColumnPatterns(ctx context.Context, c configLists) {
 	}
 }
 
-// allColumnsOf returns each schema.table.column of a source. The plan's own survey lacks the excluded
-// columns, so it asks again.
+// allColumnsOf returns each schema.table.column of a source. The plan's own survey lacks the
+// excluded columns, so it asks again.
 func (p *planner) allColumnsOf(ctx context.Context, part string) (columns []string, err error) {
 	err = p.next.End(part).call(func(plugin *connectors.Plugin, resolved settings) error {
 		surveyor, ok := plugin.NewSource().(connectors.Surveyor)
@@ -205,7 +208,7 @@ func (p *planner) checkTransformLists(c configLists, rows [][]mapping.Column, ta
 		prefix := transformsKey + "." + alias + "."
 		class, half, _ := strings.Cut(c.next[prefix+"type"], "$")
 		class = class[strings.LastIndexByte(class, '.')+1:]
-		for _, key := range map[string][]string{"MaskField": {"fields"}, "ReplaceField": {"exclude", "blacklist"}}[class] {
+		for _, key := range hidingKeys[class] {
 			l := c.list(prefix + key)
 			l.existing, l.unlisted = slices.Concat(columns, envelopeMembers), unlisted
 			if getsChanges && half != "Key" {

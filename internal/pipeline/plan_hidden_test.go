@@ -36,7 +36,8 @@ func TestPlanChecksListsToHide(t *testing.T) {
 		{inTable(`row.without("gone")`), inTable(`row.without(["gone", "emial"])`), "error", advice},
 		{"steps: [{tables: [gone], mapping: row}]", "steps: [{tables: [gone], mapping: keep}]", "warning", "gone"},
 		{ // the edit itself takes the column from the mask
-			step(`row.without("email")`), `steps: [{mapping: 'row.rename("email", "e")'}, {mapping: 'row.without("email")'}]`,
+			step(`row.without("email")`),
+			`steps: [{mapping: 'row.rename("email", "e")'}, {mapping: 'row.without("email")'}]`,
 			"error", "masks email",
 		},
 

@@ -46,7 +46,8 @@ func (r *outageRun) add(kind string) {
 		address = "kafka://" + testkit.Kafka(t) + "/" + testkit.UniqueName("shop")
 	case "s3":
 		s3 := testkit.S3Server(t)
-		r.targets = append(r.targets, fmt.Sprintf(`{name: s3, url: "s3://%s:%s@%s/raw", config: {store.url: "http://%s"}}`,
+		r.targets = append(r.targets, fmt.Sprintf(
+			`{name: s3, url: "s3://%s:%s@%s/raw", config: {store.url: "http://%s"}}`,
 			s3.AccessKey, s3.SecretKey, s3.Bucket(t), r.behind(s3.Addr)))
 		return
 	default:
@@ -76,9 +77,9 @@ func (r *outageRun) maskDuring(begin, end func(*connectortest.Proxy), steps stri
 	r.write(fmt.Sprintf("INSERT INTO people VALUES (%d, 'secret', 'secret')", id))
 	start := time.Now()
 	out := r.apply(r.file(steps))
-	t.Logf("the edit took %v:\n%s", time.Since(start), out)
+	t.Logf("the edit took %v", time.Since(start))
 	if count := strings.Count(out, "which is unavailable"); count < len(r.copies) {
-		t.Errorf("the plan warns of %d targets", count)
+		t.Errorf("the plan warns of %d targets:\n%s", count, out)
 	}
 	r.write(fmt.Sprintf("INSERT INTO people VALUES (%d, 'later-email', 'later-phone')", id+1))
 	for _, proxy := range r.proxies {
@@ -100,7 +101,8 @@ func (r *outageRun) maskDuring(begin, end func(*connectortest.Proxy), steps stri
 			t.Errorf("the endpoint lacks row %d:\n%s", id, posted)
 		}
 	}
-	if at := strings.Index(posted, fmt.Sprintf(`"id":"%d"`, id+1)); strings.Contains(posted[max(at, 0):], "later-"+column) {
+	at := strings.Index(posted, fmt.Sprintf(`"id":"%d"`, id+1))
+	if strings.Contains(posted[max(at, 0):], "later-"+column) {
 		t.Errorf("the endpoint got an unmasked %s:\n%s", column, posted)
 	}
 }
@@ -153,7 +155,8 @@ func TestPlanRefusesMisspelledColumns(t *testing.T) {
 		n.apply(text(excluded))
 		n.wait(kind)
 		execute(t, source.db, "ALTER TABLE people DROP COLUMN email")
-		if out := n.apply(text(excluded + `, column.mask.with.3.chars: '.*\.phone'`)); !strings.Contains(out, "no table has") {
+		out := n.apply(text(excluded + `, column.mask.with.3.chars: '.*\.phone'`))
+		if !strings.Contains(out, "no table has") {
 			t.Errorf("no warning of the dropped column in %s:\n%s", kind, out)
 		}
 	}
