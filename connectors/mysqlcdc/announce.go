@@ -16,7 +16,7 @@ import (
 
 // announceTables turns table events on if the config asks for them. first means that the task starts at the end of
 // the binlog, and has not seen the statements before.
-func (s *stream) announceTables(ctx context.Context, tc connectors.SourceContext, p *position, first bool) error {
+func (s *stream) announceTables(ctx context.Context, tc connectors.SourceContext, first bool) error {
 	if !s.set.TableEvents {
 		return nil
 	}
@@ -32,7 +32,6 @@ func (s *stream) announceTables(ctx context.Context, tc connectors.SourceContext
 	if !first {
 		return nil
 	}
-	p.workingCopies = workingCopiesAmong(s.listed)
 	for handle, id := range s.snap.Described(s.snap.Version()) {
 		if s.set.filter.table(id) && !s.listed[id] && s.isMissing(ctx, id) {
 			s.snap.Vanished(handle)

@@ -1,46 +1,112 @@
 package mysqlcdc
 
 import (
+	"context"
 	"fmt"
+	"iter"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 )
 
 // An online schema change fills a working copy of a table, and then swaps the two. The rows of the copy repeat those
 // of the table, so the connector leaves them out. Otherwise every sink would keep a table that the source has dropped.
 
-// workingCopyOf returns the table to which a tool's table belongs by its name. pt-online-schema-change creates _t_new,
-// and gh-ost creates _t_gho and its changelog _t_ghc.
-func workingCopyOf(id tableID) (tableID, bool) {
-	name, made := strings.CutPrefix(id.name, "_")
-	for _, suffix := range []string{"_new", "_gho", "_ghc"} {
-		if base, ok := strings.CutSuffix(name, suffix); ok && made {
-			return tableID{id.db, base}, true
-		}
+var (
+	// workingName matches the tables that a tool fills. pt-online-schema-change creates _t_new, and gh-ost
+	// creates _t_gho, its changelog _t_ghc and its checkpoints _t_ghk.
+	workingName = regexp.MustCompile(`(?s)^_(.*)_(?:new|gho|ghc|ghk)$`)
+	// asideName matches the originals that they set aside. gh-ost can add the time to the name.
+	asideName = regexp.MustCompile(`(?s)^_(.*?)_(?:old|del|\d{14}_del)$`)
+)
+
+// basesOf returns the tables to which a tool's table may belong by its name. pt-online-schema-change
+// puts further underscores before a name that is taken.
+func basesOf(id tableID, pattern *regexp.Regexp) (bases []tableID) {
+	m := pattern.FindStringSubmatch(id.name)
+	if m == nil {
+		return nil
 	}
-	return tableID{}, false
+	for name, hasMore := m[1], true; hasMore; name, hasMore = strings.CutPrefix(name, "_") {
+		bases = append(bases, tableID{id.db, name})
+	}
+	return bases
 }
 
-// workingCopiesAmong returns the tables of online schema changes that are in progress.
-func workingCopiesAmong[V any](tables map[tableID]V) (out []tableID) {
-	for id := range tables {
-		base, named := workingCopyOf(id)
-		if _, exists := tables[base]; named && exists {
+// isNamedByTool reports whether a table has the name of a tool's table beside its original. exists
+// may be asked about tables that are not captured, whose rows must not arrive under another name.
+func isNamedByTool(id tableID, exists func(tableID) bool) bool {
+	return slices.ContainsFunc(slices.Concat(basesOf(id, workingName), basesOf(id, asideName)), exists)
+}
+
+// toolTablesAmong returns the tables of online schema changes in a list of the captured tables.
+func (s *settings) toolTablesAmong(ctx context.Context, c *conn, tables iter.Seq[tableID]) (out []tableID, err error) {
+	sorted := slices.SortedFunc(tables, compareTables)
+	exists := func(base tableID) bool {
+		_, isListed := slices.BinarySearchFunc(sorted, base, compareTables)
+		if isListed || s.filter.table(base) || err != nil {
+			return isListed
+		}
+		var declared string
+		declared, err = c.showCreate(ctx, base)
+		return declared != ""
+	}
+	for _, id := range sorted {
+		if isNamedByTool(id, exists) {
 			out = append(out, id)
 		}
 	}
-	return out
+	return out, err
+}
+
+// omitToolTables begins to leave out the tools' tables in a list, unless they are in use. A task that
+// starts can get requests for all tables before the binlog has shown their creation.
+func (s *stream) omitToolTables(ctx context.Context, c *conn, tables iter.Seq[tableID]) error {
+	if !s.set.TableEvents {
+		return nil
+	}
+	found, err := s.set.toolTablesAmong(ctx, c, tables)
+	for _, id := range found {
+		if !s.isInUse(id) {
+			s.setWorkingCopy(id, true)
+		}
+	}
+	return err
+}
+
+// tablesToCopy lists the captured tables without those of the tools.
+func (s *stream) tablesToCopy(ctx context.Context, c *conn) (map[tableID]snapshot.Listed, error) {
+	tables, err := s.set.tables(ctx, c)
+	if err == nil {
+		err = s.omitToolTables(ctx, c, maps.Keys(tables))
+	}
+	maps.DeleteFunc(tables, func(id tableID, _ snapshot.Listed) bool { return s.isToolTable(id) })
+	return tables, err
+}
+
+// isInUse reports whether the sinks have a table, or are about to get it.
+func (s *stream) isInUse(id tableID) bool { return s.snap.Knows(id, id.quoted()) || s.snap.Reading(id) }
+
+// hasOriginal reports whether a table exists at the stream's position. The catalog answers for a table
+// that is not captured; after an error, it counts as existing.
+func (s *stream) hasOriginal(id tableID) bool {
+	if s.set.filter.table(id) || !s.set.TableEvents {
+		return s.listed[id]
+	}
+	t, err := s.schema.catalog(id)
+	return t != nil || err != nil
 }
 
 // isSentry reports whether a table has the name under which a running online schema change sets its original aside.
 // gh-ost creates an empty table with that name before the swap.
 func (s *stream) isSentry(id tableID) bool {
 	return slices.ContainsFunc(s.schema.workingCopies, func(other tableID) bool {
-		base, ok := workingCopyOf(other)
-		return ok && base.db == id.db && setAside(base.name, id.name)
+		bases := basesOf(other, workingName)
+		return len(bases) > 0 && other.db == id.db && setAside(bases[0].name, id.name)
 	})
 }
 
@@ -129,7 +195,7 @@ func (s *stream) reportWorkingCopies() {
 	}
 	var found []connectors.Finding
 	for _, id := range s.schema.workingCopies {
-		if _, ok := workingCopyOf(id); !ok { // an original that was set aside
+		if !workingName.MatchString(id.name) { // an original that was set aside
 			continue
 		}
 		found = append(found, connectors.Finding{

@@ -75,7 +75,8 @@ func (s *stream) noteUnparsed(q *statement) {
 func (s *stream) noteCreated(id tableID, orReplace bool) {
 	again := s.dropped.take(id) || orReplace && s.listed[id]
 	s.listed[id] = true
-	if base, ok := workingCopyOf(id); ok && s.listed[base] || s.set.TableEvents && s.isSentry(id) {
+	mayOmit := s.set.TableEvents || workingName.MatchString(id.name)
+	if mayOmit && isNamedByTool(id, s.hasOriginal) || s.set.TableEvents && s.isSentry(id) {
 		s.setWorkingCopy(id, true)
 	} else if again {
 		s.emptyCopies(id, "was dropped and created again")
@@ -210,7 +211,9 @@ func (s *stream) readAppeared(id tableID) {
 	s.listed[id] = true
 	s.schema.set(id, nil)
 	clear(s.schema.shapes)
-	if s.set.SnapshotMode != "no_data" {
+	if s.set.TableEvents && (s.isToolTable(id) || !s.isInUse(id) && isNamedByTool(id, s.hasOriginal)) {
+		s.setWorkingCopy(id, true)
+	} else if s.set.SnapshotMode != "no_data" {
 		s.reread(id, "was hidden from the connector")
 	}
 }

@@ -189,23 +189,23 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if err := st.snap.Share(ctx, tc, literal); err != nil {
 		return err
 	}
-	if err := st.announceTables(ctx, tc, p, first); err != nil {
+	if err := st.announceTables(ctx, tc, first); err != nil {
+		return err
+	}
+	st.schema.workingCopies, st.toolCopies, st.dropped = p.workingCopies, p.toolCopies, p.dropped
+	if err := st.omitToolTables(ctx, c, st.Captured()); err != nil {
 		return err
 	}
 	if p.Active {
-		tables, err := s.tables(ctx, c)
+		tables, err := st.tablesToCopy(ctx, c)
 		if err != nil {
 			return err
-		}
-		for _, id := range p.workingCopies {
-			delete(tables, id)
 		}
 		st.snap.Plan(tables)
 	}
 	if err := st.joined(ctx, c, p); err != nil {
 		return err
 	}
-	st.schema.workingCopies, st.toolCopies, st.dropped = p.workingCopies, p.toolCopies, p.dropped
 	st.reportWorkingCopies()
 	for id, listed := range st.listed {
 		if listed && s.filter.table(id) { // the user may have lost a privilege since the offset was stored
@@ -305,7 +305,7 @@ func (s *stream) joined(ctx context.Context, c *conn, p *position) error {
 	if err != nil {
 		return fmt.Errorf("the field \"captured\" of the stored offset is invalid: %w", err)
 	}
-	tables, err := s.set.tables(ctx, c)
+	tables, err := s.tablesToCopy(ctx, c)
 	if err != nil {
 		return err
 	}

@@ -36,8 +36,12 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 	if err := s.requireDatabase(ctx, c); err != nil {
 		return nil, err
 	}
+	toolTables, err := s.toolTablesAmong(ctx, c, maps.Keys(tables))
+	if err != nil {
+		return nil, err
+	}
 	var notes []connectors.Finding
-	for _, id := range workingCopiesAmong(tables) {
+	for _, id := range toolTables {
 		notes = append(notes, connectors.Finding{
 			Code:  connectors.CodeHelperTable,
 			Table: id.String(), Message: fmt.Sprintf("Table %s is left out as a part of an online schema change", id),

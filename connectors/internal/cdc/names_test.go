@@ -171,3 +171,20 @@ func TestCollectionsAppear(t *testing.T) {
 	c.equalDocuments(db)
 	c.wantNames("upgraded appeared")
 }
+
+// The task gets a request for all tables before its binlog shows the tool's statements.
+func TestReloadDuringOnlineSchemaChange(t *testing.T) {
+	on(t, allServers[1:], func(c *capture) {
+		c.set("table.exclude.list", `.*\._excluded`)
+		c.change("CREATE TABLE t(id int PRIMARY KEY)", "INSERT INTO t VALUES (1)",
+			"CREATE TABLE _excluded LIKE t", "CREATE TABLE _t_20270104120000_del LIKE t")
+		c.stop()
+		for _, name := range []string{"_t_gho", "_t_ghc", "_t_ghk", "__t_new", "__excluded_new"} {
+			c.exec("CREATE TABLE "+name+" LIKE t", "INSERT INTO "+name+" VALUES (1)")
+		}
+		c.set(connectors.ReloadRequestsKey, `[{"id":1}]`)
+		c.equal()
+		c.change("RENAME TABLE t TO _t_del, _t_gho TO t", "INSERT INTO t VALUES (2)")
+		c.wantNames()
+	})
+}
