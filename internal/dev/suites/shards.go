@@ -210,7 +210,8 @@ var pipelineShards = []suite{
 			systest: "TestPipelineLife",
 			pipelinetest: `
 				TestRandom TestApplications TestPerconaSchemaChange TestCascadeWithoutParentIndex TestCompleteChanges
-				TestReloadInventsNoSums TestAdoptionAndChanges TestChangesLoadLittle TestCompareFindsDifferences`,
+				TestReloadInventsNoSums TestAdoptionAndChanges TestChangesLoadLittle TestCompareFindsDifferences
+				TestPerconaBehindSteps TestRepackBehindSteps`,
 		},
 	},
 	{

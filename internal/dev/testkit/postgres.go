@@ -109,6 +109,18 @@ func AddVector(t testing.TB, db *sql.DB) {
 	}
 }
 
+// InstallRepack makes the extension pg_repack available on the test kit's PostgreSQL.
+func InstallRepack(t testing.TB) {
+	t.Helper()
+	Integration(t, "pg_repack")
+	if os.Getenv("POSTGRES_VERSION") != "" {
+		t.Skip("SKIP: pg_repack is only installed for the default version of PostgreSQL")
+	}
+	if _, err := script("install", "repack"); err != nil {
+		missing(t, "pg_repack", err)
+	}
+}
+
 // Database creates an empty database with a name of its own, returns a handle that is connected to it, and drops it when the test ends,
 // with the replication slots that are left on it.
 func (s Postgres) Database(t testing.TB) (db *sql.DB, name string) {
