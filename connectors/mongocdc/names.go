@@ -12,9 +12,9 @@ import (
 // namesNote is the partition of the note with announced.names.
 var namesNote = map[string]any{"note": "mongodb.names"}
 
-// listFirstNames makes the source's first list of collections, unless it is stored. Earlier releases
-// stored none, so the known collections stand for it, unless the first load may not have described
-// all of them.
+// listFirstNames makes the source's first list of collections, unless it is stored. Earlier
+// releases stored none, so the known collections stand for it, unless the first load may not have
+// described all of them.
 func (s *stream) listFirstNames(ctx context.Context) error {
 	a := &s.told
 	if !s.set.events || a.names != nil {

@@ -294,8 +294,9 @@ func (c *conn) variables(ctx context.Context, names ...string) (map[string]strin
 	return out, nil
 }
 
-// queryCatalogs reads the columns and keys of the tables that where selects and keep wants. Each answer
-// is of another moment, so only consistent.go calls it. partial are the tables that an answer lacks.
+// queryCatalogs reads the columns and keys of the tables that where selects and keep wants. Each
+// answer is of another moment, so only consistent.go calls it. partial are the tables that an
+// answer lacks.
 func (c *conn) queryCatalogs(
 	ctx context.Context, where string, keep func(tableID) bool,
 ) (_ map[tableID]*catalogTable, partial []tableID, _ error) {

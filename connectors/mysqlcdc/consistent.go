@@ -14,15 +14,16 @@ import (
 )
 
 // information_schema has no snapshot, so columns and keys can be from both sides of an ALTER TABLE.
-// MariaDB also leaves a table out of an answer while the statement replaces its files, which is before
-// the statement is in the binlog. SHOW CREATE TABLE waits for that moment to pass, so it is the judge.
-// A metadata lock would be simpler, but it queues behind a waiting ALTER TABLE, and needs SELECT.
+// MariaDB also leaves a table out of an answer while the statement replaces its files, which is
+// before the statement is in the binlog. SHOW CREATE TABLE waits for that moment to pass, so it is
+// the judge. A metadata lock would be simpler, but it queues behind a waiting ALTER TABLE, and
+// needs SELECT.
 
 // catalogTries bounds the reads of a table that statements keep changing.
 const catalogTries = 10
 
-// catalog reads a table's columns and keys as they were at one moment. It returns nil if there is no
-// such table.
+// catalog reads a table's columns and keys as they were at one moment. It returns nil if there is
+// no such table.
 func (c *conn) catalog(ctx context.Context, id tableID) (*catalogTable, error) {
 	before, err := c.showCreate(ctx, id)
 	if err != nil {
@@ -51,13 +52,13 @@ func (c *conn) catalog(ctx context.Context, id tableID) (*catalogTable, error) {
 		before, hasChanged = after, hasChanged || !isSame
 	}
 	if hasChanged {
-		return nil, connectors.Retriable(fmt.Errorf("cannot read the columns of table %s: statements keep altering it", id))
+		return nil, connectors.Retriable(fmt.Errorf("cannot describe table %s: statements keep altering it", id))
 	}
 	return t, nil // the user's privileges hide a part of it
 }
 
-// catalogsOf is catalog for many tables of one database, which share their queries. It leaves out the
-// tables that it has not found, or not read consistently.
+// catalogsOf is catalog for many tables of one database, which share their queries. It leaves out
+// the tables that it has not found, or not read consistently.
 func (c *conn) catalogsOf(ctx context.Context, db string, names []string) (map[tableID]*catalogTable, error) {
 	before, quoted := map[tableID]string{}, make([]string, len(names))
 	for i, name := range names {

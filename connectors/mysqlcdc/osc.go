@@ -17,15 +17,15 @@ import (
 // of the table, so the connector leaves them out. Otherwise every sink would keep a table that the source has dropped.
 
 var (
-	// workingName matches the tables that a tool fills. pt-online-schema-change creates _t_new, and gh-ost
-	// creates _t_gho, its changelog _t_ghc and its checkpoints _t_ghk.
+	// workingName matches the tables that a tool fills. pt-online-schema-change creates _t_new, and
+	// gh-ost creates _t_gho, its changelog _t_ghc and its checkpoints _t_ghk.
 	workingName = regexp.MustCompile(`(?s)^_(.*)_(?:new|gho|ghc|ghk)$`)
 	// asideName matches the originals that they set aside. gh-ost can add the time to the name.
 	asideName = regexp.MustCompile(`(?s)^_(.*?)_(?:old|del|\d{14}_del)$`)
 )
 
-// basesOf returns the tables to which a tool's table may belong by its name. pt-online-schema-change
-// puts further underscores before a name that is taken.
+// basesOf returns the tables to which a tool's table may belong by its name.
+// pt-online-schema-change puts further underscores before a name that is taken.
 func basesOf(id tableID, pattern *regexp.Regexp) (bases []tableID) {
 	m := pattern.FindStringSubmatch(id.name)
 	if m == nil {
@@ -63,8 +63,8 @@ func (s *settings) toolTablesAmong(ctx context.Context, c *conn, tables iter.Seq
 	return out, err
 }
 
-// omitToolTables begins to leave out the tools' tables in a list, unless they are in use. A task that
-// starts can get requests for all tables before the binlog has shown their creation.
+// omitToolTables begins to leave out the tools' tables in a list, unless they are in use. A task
+// that starts can get requests for all tables before the binlog has shown their creation.
 func (s *stream) omitToolTables(ctx context.Context, c *conn, tables iter.Seq[tableID]) error {
 	if !s.set.TableEvents {
 		return nil
@@ -91,8 +91,8 @@ func (s *stream) tablesToCopy(ctx context.Context, c *conn) (map[tableID]snapsho
 // isInUse reports whether the sinks have a table, or are about to get it.
 func (s *stream) isInUse(id tableID) bool { return s.snap.Knows(id, id.quoted()) || s.snap.Reading(id) }
 
-// hasOriginal reports whether a table exists at the stream's position. The catalog answers for a table
-// that is not captured; after an error, it counts as existing.
+// hasOriginal reports whether a table exists at the stream's position. The catalog answers for a
+// table that is not captured; after an error, it counts as existing.
 func (s *stream) hasOriginal(id tableID) bool {
 	if s.set.filter.table(id) || !s.set.TableEvents {
 		return s.listed[id]

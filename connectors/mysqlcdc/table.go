@@ -58,7 +58,8 @@ type catalogTable struct {
 	rowID bool
 	// MariaDB has tables that are sequences, which hold no rows of anybody's, and tables that keep what their rows were.
 	sequence, versioned bool
-	// hasUniqueIndex means that the lookup has found a primary or unique index, even an unusable one.
+	// hasUniqueIndex means that the lookup has found a primary or unique index, even an unusable
+	// one.
 	hasUniqueIndex bool
 	// declared is the output of SHOW CREATE TABLE at the lookup. It may be empty.
 	declared string

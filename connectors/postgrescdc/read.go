@@ -43,8 +43,8 @@ type lookedUp struct {
 	definition *connectors.TableDefinition
 }
 
-// Preload implements snapshot.Preloader. All parts come from one snapshot of the catalog. Otherwise a
-// table could lose a column or an index that a statement renames meanwhile.
+// Preload implements snapshot.Preloader. All parts come from one snapshot of the catalog. Otherwise
+// a table could lose a column or an index that a statement renames meanwhile.
 func (c *snapshotConn) Preload(ctx context.Context, ids []tableID) (err error) {
 	defer func() { err = cmp.Or(err, c.exec(ctx, "ROLLBACK")) }()
 	tables, err := c.beginCatalogs(ctx, "(n.nspname, c.relname) IN "+nameList(ids))

@@ -327,9 +327,10 @@ type filter struct{ *cdc.Filter }
 
 func (f filter) table(id tableID) bool { return f.Table(id.schema, id.name) && !isRepackTable(id) }
 
-// repackName matches pg_repack's copy of a table, and its log of changes. The number is the table's OID.
+// repackName matches pg_repack's copy of a table, and its log of changes. The number is the table's
+// OID.
 var repackName = regexp.MustCompile(`^(table|log)_\d+$`)
 
-// isRepackTable reports whether pg_repack has created a table. Its rows repeat those of another table,
-// but would bypass that table's filters and steps.
+// isRepackTable reports whether pg_repack has created a table. Its rows repeat those of another
+// table, but would bypass that table's filters and steps.
 func isRepackTable(id tableID) bool { return id.schema == "repack" && repackName.MatchString(id.name) }

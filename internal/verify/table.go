@@ -133,7 +133,8 @@ func (p Place) columns(ctx context.Context) ([]*column, error) {
 		return nil, fmt.Errorf("%s: %w", p.Server, err)
 	}
 	defer tx.Rollback() //nolint:errcheck // it has only read
-	// Without the lock the answer is as good as the first one. The read of the rows reports the cause.
+	// Without the lock the answer is as good as the first one. The read of the rows reports the
+	// cause.
 	_, _ = tx.ExecContext(ctx, "SELECT 1 FROM "+p.Quoted()+" LIMIT 0")
 	return p.queryColumns(ctx, tx)
 }

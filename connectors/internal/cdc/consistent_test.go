@@ -11,7 +11,8 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// keepAltering alters table t until stop is called. Its key stays id, and its last column is a or b.
+// keepAltering alters table t until stop is called. Its key stays id, and its last column is a or
+// b.
 func (c *capture) keepAltering() (stop func()) {
 	const key = "FOREIGN KEY (p) REFERENCES parent(id) ON DELETE CASCADE"
 	c.exec("CREATE TABLE parent(id int PRIMARY KEY)",

@@ -18,7 +18,8 @@ import (
 	"github.com/millrace/millrace/internal/network/backoff"
 )
 
-// toolRun is a pipeline with a mask and a join, whose source is rebuilt by a tool for online changes.
+// toolRun is a pipeline with a mask and a join, whose source is rebuilt by a tool for online
+// changes.
 type toolRun struct {
 	node
 	source *database
@@ -108,7 +109,8 @@ func (r *toolRun) requireRightCopy() {
 	}
 }
 
-// startTool starts a tool, and returns when a query of the source has a row. finish waits for its end.
+// startTool starts a tool, and returns when a query of the source has a row. finish waits for its
+// end.
 func (r *toolRun) startTool(cmd *exec.Cmd, begun string) (finish func()) {
 	var log strings.Builder
 	cmd.Stdout, cmd.Stderr = &log, &log
@@ -198,8 +200,8 @@ func (r *toolRun) startRepack(table string) (finish func()) {
 	check(t, err)
 	secret, _ := admin.User.Password()
 	cmd.Env = append(os.Environ(), "PGUSER="+admin.User.Username(), "PGPASSWORD="+secret)
-	// After its copy, the tool waits for all older transactions. This one has no ID and no snapshot,
-	// so it does not delay the creation of a slot.
+	// After its copy, the tool waits for all older transactions. This one has no ID and no
+	// snapshot, so it does not delay the creation of a slot.
 	older, err := r.source.db.BeginTx(t.Context(), nil)
 	check(t, err)
 	t.Cleanup(func() { _ = older.Rollback() })

@@ -19,8 +19,8 @@ type Former struct {
 	Columns map[string][]string `json:"columns,omitempty"`
 	// Guessed means that the table still has the former columns, and that the new ones may be unrelated.
 	Guessed bool `json:"guessed,omitempty"`
-	// Uncertain means that Columns pairs new columns with lost ones, without proof that they are the
-	// same. If a new table has replaced another one, Schema and Name are its present name.
+	// Uncertain means that Columns pairs new columns with lost ones, without proof that they are
+	// the same. If a new table has replaced another one, Schema and Name are its present name.
 	Uncertain bool `json:"uncertain,omitempty"`
 }
 

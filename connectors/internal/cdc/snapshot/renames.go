@@ -24,8 +24,8 @@ func (a *announcer[K]) formerNames(d *Description) cdc.Former {
 	return f
 }
 
-// addFormerColumns maps renamed columns to their former names. A new column may be any of those that
-// have disappeared, unless a statement in the log has dropped them.
+// addFormerColumns maps renamed columns to their former names. A new column may be any of those
+// that have disappeared, unless a statement in the log has dropped them.
 func (e *entry) addFormerColumns(f *cdc.Former, next []connectors.ColumnDefinition) {
 	names := map[int]string{}
 	var gone []string
