@@ -20,7 +20,7 @@ import (
 func (c *capture) noteNames(e *connectors.TableEvent, headers []record.Header) {
 	if e.Appeared {
 		c.names = append(c.names, e.Table.Name+" appeared")
-		if c.tables[e.Table.Name] != nil {
+		if known := c.tables[e.Table.Name]; known != nil && known.table.Database == e.Table.Database {
 			c.t.Errorf("table %s appears after its first event", e.Table.Name)
 		}
 	}
