@@ -157,6 +157,14 @@ const (
 	CodeNoMatch Code = "no-match"
 	// CodeStepFails means that a step cannot process the rows of a table.
 	CodeStepFails Code = "step-fails"
+	// CodeContractBroken means that a table waits, because a column that a step uses is missing, renamed or
+	// of another type.
+	CodeContractBroken Code = "contract-broken"
+	// CodeTableUncovered means that a new or renamed table waits, because its rows would bypass a mask
+	// or a filter.
+	CodeTableUncovered Code = "table-uncovered"
+	// CodeValueExposed means that a row waits, because a protected or masked value would pass unchanged.
+	CodeValueExposed Code = "value-exposed"
 	// CodeRowsParked means that a step or a target of events has failed on some rows. Their changes
 	// wait, and all other rows continue.
 	CodeRowsParked Code = "rows-parked"

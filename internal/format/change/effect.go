@@ -71,13 +71,15 @@ type EffectLog struct {
 	mu      sync.Mutex // guards: tables
 	tables  map[EffectID]*loggedEffect
 	unsaved bool
+	// news has the effects that have changed since TakeNews.
+	news []*loggedEffect
 	// last is the latest result of a look-up. Consecutive rows mostly belong to one table.
 	last *loggedEffect
 }
 
 type loggedEffect struct {
 	EffectNote
-	isSaved bool
+	isSaved, isNews, isAnnounced bool
 }
 
 // NewEffectLog returns an empty log.
@@ -142,8 +144,32 @@ func (l *EffectLog) of(schema, table string) *loggedEffect {
 // set raises a flag of an effect, under the lock.
 func (l *EffectLog) set(e *loggedEffect, flag *bool) {
 	if !*flag {
-		*flag, e.isSaved, l.unsaved = true, false, true
+		*flag = true
+		l.noteChange(e)
 	}
+}
+
+// noteChange needs the lock.
+func (l *EffectLog) noteChange(e *loggedEffect) {
+	e.isSaved, l.unsaved = false, true
+	l.addNews(e)
+}
+
+func (l *EffectLog) addNews(e *loggedEffect) {
+	if !e.isNews && len(l.news) < returnedTablesMax {
+		e.isNews, l.news = true, append(l.news, e)
+	}
+}
+
+// TakeNews returns the effects that calls have changed since its last call.
+func (l *EffectLog) TakeNews() (news []EffectNote) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.news {
+		e.isNews, news = false, append(news, e.EffectNote)
+	}
+	l.news = nil
+	return news
 }
 
 // NoteLoad notes the end of a table's load. The function may not have got the rows of a load for other sinks.
@@ -187,6 +213,10 @@ func (l *EffectLog) Note(call Call) {
 	if own != nil && own.Op != Delete && in.Op != Delete {
 		l.noteColumns(e, in.Row, own.Row)
 	}
+	if !e.isAnnounced { // a restored effect is news to a reader that has not seen the table yet
+		e.isAnnounced = true
+		l.addNews(e)
+	}
 	if call.IsSample {
 		return
 	}
@@ -216,7 +246,8 @@ func (l *EffectLog) noteColumns(e *loggedEffect, in, out Row) {
 			l.set(e, &e.Rekeys)
 			return
 		}
-		e.Columns, e.isSaved, l.unsaved = append(e.Columns, strings.Clone(name)), false, true
+		e.Columns = append(e.Columns, strings.Clone(name))
+		l.noteChange(e)
 	}
 	matched := 0
 	for i, f := range out {

@@ -1,0 +1,177 @@
+package contracts
+
+import (
+	"slices"
+)
+
+// Book has the contracts of the steps in one connector. It belongs to one goroutine.
+type Book struct {
+	host      string
+	contracts map[Key]*Contract
+	// byTable also has the contracts of former steps. described lists all that have columns.
+	byTable   map[string][]*Contract
+	described map[Key]*Contract
+	accepted  map[Key][]Issue
+	unsaved   map[Key]*Contract
+}
+
+// NewBook returns an empty book.
+func NewBook(host string) *Book {
+	return &Book{
+		host: host, contracts: map[Key]*Contract{}, byTable: map[string][]*Contract{}, described: map[Key]*Contract{},
+		accepted: map[Key][]Issue{}, unsaved: map[Key]*Contract{},
+	}
+}
+
+func (b *Book) add(c *Contract) {
+	b.contracts[c.Key], b.byTable[c.Table] = c, append(b.byTable[c.Table], c)
+	if len(c.Columns) > 0 {
+		b.described[c.Key] = c
+	}
+}
+
+func (b *Book) touch(c *Contract) {
+	b.unsaved[c.Key] = c
+	if len(c.Columns) > 0 {
+		b.described[c.Key] = c
+	}
+}
+
+// Retire marks the waiting contracts of the steps that the connector no longer has. A user must not
+// accept their issues, which the status does not show.
+func (b *Book) Retire(isPresent func(step string) bool) {
+	for _, c := range b.contracts {
+		if len(c.Pending) > 0 && c.Retired == isPresent(c.Step) {
+			c.Retired = !c.Retired
+			b.touch(c)
+		}
+	}
+}
+
+func (b *Book) setPending(c *Contract, issues []Issue) {
+	if !slices.Equal(c.Pending, issues) {
+		c.Pending, c.Retired = slices.Clone(issues), false
+		b.touch(c)
+	}
+}
+
+func (b *Book) isAccepted(c *Contract, i Issue) bool { return b.IsAccepted(c.Step, c.Table, i) }
+
+// IsAccepted reports whether a user has accepted an issue. The original of a twin does not matter.
+func (b *Book) IsAccepted(step, table string, i Issue) bool {
+	return slices.ContainsFunc(b.accepted[Key{b.host, step, table}], func(accepted Issue) bool {
+		return accepted == i || accepted.Fault == Twin && i.Fault == Twin
+	})
+}
+
+// NoteValues records the issue of a row that waits, or with none, that the table's rows pass.
+func (b *Book) NoteValues(step, table string, issues ...Issue) {
+	if c := b.contracts[Key{b.host, step, table}]; c != nil && (len(issues) > 0 || c.waitsForValues()) {
+		b.setPending(c, issues)
+	}
+}
+
+func (c *Contract) waitsForValues() bool { return len(c.Pending) == 1 && c.Pending[0].Fault == Exposed }
+
+func (b *Book) hasAppeared(table string) bool {
+	return slices.ContainsFunc(b.byTable[table], func(c *Contract) bool { return c.Appeared })
+}
+
+// Learn adds the effect of a function on a table. It reports whether the contract has changed.
+func (b *Book) Learn(step, table string, columns []string, isOpaque bool) (changed bool) {
+	c := b.contracts[Key{b.host, step, table}]
+	if c == nil {
+		return false
+	}
+	for _, name := range columns {
+		if _, isInput := c.Columns[name]; isInput && !slices.Contains(c.Changes, name) {
+			c.Changes, changed = append(c.Changes, name), true
+		}
+	}
+	if isOpaque && !c.Opaque {
+		c.Opaque, changed = true, true
+	}
+	if changed {
+		b.touch(c)
+	}
+	return changed
+}
+
+// contractFor returns a step's contract with the news of a sighting. It returns nil if the step has
+// no interest in the table.
+func (b *Book) contractFor(step *Step, s Sighting) *Contract {
+	isNew := s.Appeared || s.Former.Name != ""
+	c := b.contracts[Key{b.host, step.ID, s.Name}]
+	if c == nil && b.Ignores(step, s.Table) && !(step.Hides && isNew) {
+		return nil
+	}
+	if c == nil {
+		c = b.newContract(step, s)
+		b.add(c)
+	}
+	if isNew && step.Hides && !c.Appeared {
+		c.Appeared = true
+		b.touch(c)
+	}
+	if s.Former.Name != "" && step.Gets(s.Former) && c.Former != s.Former {
+		b.followRename(c, s.Former)
+	}
+	if c.Upstream != step.Upstream && len(c.Pending) == 0 && s.Shape != nil {
+		c.Upstream, c.Columns = step.Upstream, nil
+		b.touch(c)
+	}
+	for _, r := range s.Renames {
+		// A function that has never got the table may use any of its former columns.
+		if step.Learns && !step.Declares && len(c.Columns) == 0 && !slices.Contains(c.Changes, r.From) {
+			c.Changes = append(c.Changes, r.From)
+		}
+	}
+	if c.addRenames(&step.Needs, s.Renames) {
+		b.touch(c)
+	}
+	return c
+}
+
+// newContract begins with the knowledge of the table's other contracts. So an edit of a step does not
+// end a wait, unless it removes the cause.
+func (b *Book) newContract(step *Step, s Sighting) *Contract {
+	c := &Contract{
+		Key: Key{b.host, step.ID, s.Name}, Topic: s.Topic, Upstream: step.Upstream, Appeared: b.hasAppeared(s.Name),
+	}
+	for _, other := range b.byTable[s.Name] {
+		for _, r := range other.Renames {
+			if !slices.Contains(c.Renames, r) {
+				c.Renames = append(c.Renames, r)
+			}
+		}
+		if other.Former.Name != "" {
+			c.Former = other.Former
+		}
+		for _, i := range other.Pending {
+			if i.Fault == Missing && other.Retired && step.names(i.Column) {
+				c.expect(i.Column)
+			}
+		}
+	}
+	if len(c.Renames) > 0 || c.Appeared {
+		b.touch(c)
+	}
+	return c
+}
+
+func (c *Contract) expect(column string) {
+	if c.Columns == nil {
+		c.Columns = map[string]Column{}
+	}
+	c.Columns[column] = Column{}
+}
+
+// followRename moves the knowledge about a renamed table to its new name.
+func (b *Book) followRename(c *Contract, former Table) {
+	c.Former = former
+	if old := b.contracts[Key{b.host, c.Step, former.Name}]; old != nil && len(c.Columns) == 0 {
+		old = old.clone()
+		c.Columns, c.Changes, c.Opaque, c.Renames = old.Columns, old.Changes, old.Opaque, old.Renames
+	}
+	b.touch(c)
+}

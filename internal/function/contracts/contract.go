@@ -1,0 +1,110 @@
+package contracts
+
+import (
+	"maps"
+	"slices"
+)
+
+// Contract is the knowledge of one step about one table. Later releases read its JSON: only add fields.
+type Contract struct {
+	Key
+	Topic    string `json:"topic,omitempty"`
+	Upstream string `json:"upstream,omitempty"`
+	// Columns has all columns of the shapes that have passed. It is empty if the table bypasses the step.
+	Columns map[string]Column `json:"columns,omitempty"`
+	// Changes are the columns that a function has changed or removed. Opaque means that it may use
+	// any column, because it drops rows or gets raw records.
+	Changes []string `json:"changes,omitempty"`
+	Opaque  bool     `json:"opaque,omitempty"`
+	Renames []Rename `json:"renames,omitempty"`
+	// Appeared is true if the table is newer than its source.
+	Appeared bool `json:"appeared,omitempty"`
+	// Former is the name under which the step has got the table, before a rename.
+	Former Table `json:"former,omitzero"`
+	// Pending has the issues for which the table waits. Retired means that an edit has removed the step.
+	Pending []Issue `json:"pending,omitempty"`
+	Retired bool    `json:"retired,omitempty"`
+}
+
+// Key identifies a contract.
+type Key struct {
+	// Host names the step's connector, without the part that changes at a reload.
+	Host  string `json:"host"`
+	Step  string `json:"step"`
+	Table string `json:"table"`
+}
+
+// Column is a column as the step has first got it.
+type Column struct {
+	Kind Kind `json:"kind,omitempty"`
+	// Since counts the shapes with new columns, up to the one that has brought this column.
+	Since int `json:"since,omitempty"`
+}
+
+func (c *Contract) clone() *Contract {
+	out := *c
+	out.Columns, out.Changes, out.Renames = maps.Clone(c.Columns), slices.Clone(c.Changes), slices.Clone(c.Renames)
+	return &out
+}
+
+// reads reports whether the step's results depend on the type of a column.
+func (c *Contract) reads(n *Needs, column string) bool {
+	usesAll := n.ReadsAll || c.Opaque && !n.Declares
+	return usesAll || slices.Contains(n.Reads, column) || slices.Contains(c.Changes, column)
+}
+
+// uses reports whether a column is part of the contract.
+func (c *Contract) uses(n *Needs, column string) bool {
+	return c.reads(n, column) || slices.Contains(n.Masks, column)
+}
+
+// isKnownToUse is uses without the assumption that the step uses all columns.
+func (c *Contract) isKnownToUse(n *Needs, column string) bool {
+	return n.names(column) || slices.Contains(c.Changes, column)
+}
+
+// predates reports whether a shape is from the time before a column was added.
+func (c *Contract) predates(shape Shape, column string) bool {
+	for name := range shape {
+		if known, ok := c.Columns[name]; !ok || known.Since >= c.Columns[column].Since {
+			return false
+		}
+	}
+	isFormerName := func(r Rename) bool { return r.To == column && shape.has(r.From) }
+	return !slices.ContainsFunc(c.Renames, isFormerName)
+}
+
+// admit adds the columns of a shape that has passed, and reports whether the contract has changed.
+func (c *Contract) admit(n *Needs, shape Shape) (changed bool) {
+	if c.Columns == nil {
+		c.Columns = map[string]Column{}
+	}
+	next := 0
+	for _, known := range c.Columns {
+		next = max(next, known.Since+1)
+	}
+	for name, kind := range shape {
+		known, ok := c.Columns[name]
+		if !ok {
+			known.Since = next
+		}
+		isFree := known.Kind == "" || !c.reads(n, name)
+		if !ok || isFree && kind != "" && kind != known.Kind {
+			known.Kind = kind
+			c.Columns[name], changed = known, true
+		}
+	}
+	return changed
+}
+
+// addRenames keeps the renames that can matter, and reports whether any is new. Uncertain ones are
+// frequent in files and documents, and matter only to a step that uses the former column.
+func (c *Contract) addRenames(n *Needs, renames []Rename) (changed bool) {
+	for _, r := range renames {
+		matters := r.Certain || r.From == AnyColumn || c.uses(n, r.From)
+		if matters && !slices.Contains(c.Renames, r) {
+			c.Renames, changed = append(c.Renames, r), true
+		}
+	}
+	return changed
+}

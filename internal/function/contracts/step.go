@@ -1,0 +1,94 @@
+package contracts
+
+import (
+	"slices"
+
+	"github.com/millrace/millrace/internal/format/tableevent"
+)
+
+// Needs describes the use that a step makes of columns. A pipeline puts its JSON into configs, so
+// later releases read it.
+type Needs struct {
+	// Reads are the columns on whose values the result depends. ReadsAll means any column.
+	Reads    []string `json:"reads,omitempty"`
+	ReadsAll bool     `json:"reads_all,omitempty"`
+	// Masks are the columns that the step overwrites or removes. Projects means that it builds a new row.
+	Masks    []string `json:"masks,omitempty"`
+	Projects bool     `json:"projects,omitempty"`
+	// Required are the columns that each of the step's tables must have.
+	Required []string `json:"required,omitempty"`
+	// Compared has the kind of the constants with which the step compares a column.
+	Compared map[string]Kind `json:"compared,omitempty"`
+	// Hides is true if the step can keep values or rows from the targets. It then also matters which
+	// tables bypass it.
+	Hides bool `json:"hides,omitempty"`
+	// Names are all names in an expression. They can be members of a document, and with ByTable, the
+	// tables that it treats differently.
+	Names   []string `json:"names,omitempty"`
+	ByTable bool     `json:"by_table,omitempty"`
+	// Learns is true for a function. Its results show the columns that it changes.
+	Learns bool `json:"learns,omitempty"`
+	// Declares is true if a function's user has listed its columns in Reads.
+	Declares bool `json:"declares,omitempty"`
+	// Protects is true for an entry of protect, whose column is in Masks.
+	Protects bool `json:"protects,omitempty"`
+	// OnlyRenames limits the check to announced renames. Outside a pipeline, nobody could accept the rest.
+	OnlyRenames bool `json:"-"`
+	// Accepted has the values of function.renames.accepted.
+	Accepted []string `json:"accepted,omitempty"`
+}
+
+func (n *Needs) names(column string) bool {
+	return slices.Contains(n.Reads, column) || slices.Contains(n.Masks, column)
+}
+
+// acceptsName reports whether the config accepts a new TABLE or TABLE.COLUMN.
+func (n *Needs) acceptsName(name string) bool {
+	return slices.Contains(n.Accepted, name) || slices.Contains(n.Accepted, "*")
+}
+
+// Step is a step as the check sees it.
+type Step struct {
+	// ID identifies the step within its connector. A function keeps it in all versions.
+	ID string
+	// Upstream identifies the steps before it. Their edits may change its input.
+	Upstream string
+	Needs
+	// Gets reports whether a table passes through the step.
+	Gets func(t Table) bool
+	// IsCoveredElsewhere reports whether another step takes care of some columns of a table. It may be nil.
+	IsCoveredElsewhere func(table string, columns []string) bool
+}
+
+// Table identifies a table in a stream.
+type Table struct {
+	// Name is schema.table at the source.
+	Name string `json:"table"`
+	// Topic is the table's own topic, which the patterns of steps match.
+	Topic string `json:"topic,omitempty"`
+}
+
+// Sighting is a table as one message shows it.
+type Sighting struct {
+	Table
+	// Shape is nil if the message does not show the columns.
+	Shape Shape
+	// Appeared is true if the table is newer than its source.
+	Appeared bool
+	// Former is the table before a rename. It is zero without one.
+	Former Table
+	// Renames are the renames of columns that the source announces.
+	Renames []Rename
+}
+
+// Rename says that a column may have the values of another one. Later releases read its JSON.
+type Rename struct {
+	// From is AnyColumn if there are too many candidates to list.
+	From string `json:"from"`
+	To   string `json:"to"`
+	// Certain is false if the source knows only that one column has come as the other has gone.
+	Certain bool `json:"certain,omitempty"`
+}
+
+// AnyColumn stands for all other columns in Rename.From.
+const AnyColumn = tableevent.AnyColumn
