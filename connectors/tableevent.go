@@ -70,8 +70,6 @@ type TableEvent struct {
 	// Appeared marks the first event under a name that the source's first list of tables has lacked. Unlike
 	// New, it is also set if the table is loaded, as after a rename or a lost log.
 	Appeared bool `json:"appeared,omitempty"`
-	// Sparse means that a record may lack any column, which is then NULL. A renamed field adds a column.
-	Sparse bool `json:"sparse,omitempty"`
 	// Definition is the table's declaration. It is nil if the source has none. With TableDropped it has only the ID.
 	Definition *TableDefinition `json:"definition,omitempty"`
 	// Token, of a StreamSynced, is that of the signal.

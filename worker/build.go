@@ -101,6 +101,9 @@ func (w *Worker) task(
 		}
 		conv := convertersOf(p, v)
 		d.Converters = conv
+		if d.Settings.Protect != "" { // only this worker can hide the values in a function's output (I11)
+			d.Fleet = nil
+		}
 		inline, err := stagesOf(raw, d, w.code.Use)
 		if err != nil {
 			return err
@@ -269,6 +272,7 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 			Connector: d.Connector, Class: p.Class, Task: d.Task, Logger: d.Logger, Hide: d.Secrets.Error, Counter: d.Progress,
 		},
 	}
+	s.Contracts = v.String(config.StreamContracts)
 	if p.Kind != connectors.KindSink && !v.IsSet(config.Linger) {
 		s.Linger = v.Duration(config.LingerOverride)
 	}
@@ -277,7 +281,7 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 	}
 	if p.Kind == connectors.KindSource {
 		s.AtLeastOnce, s.OffsetsEnd = v.String(config.ExactlyOnce) == "disabled", p.OffsetsEnd
-		s.Helpers, s.Readers = p.Helpers, v.List(config.StreamReaders)
+		s.Helpers, s.Readers, s.Protect = p.Helpers, v.List(config.StreamReaders), v.String(config.StreamProtect)
 		s.Stream = strings.TrimSpace(d.Config[connectors.StreamTopicKey])
 		switch v.String(config.Boundary) {
 		case config.BoundaryConnector:

@@ -191,7 +191,7 @@ func (s *Steps) end(name string) {
 func OpenMapping(ctx context.Context, run *api.NodeRun) (pipe.Function, error) {
 	d := runner.Deps{
 		Connector: run.Name, Logger: slog.New(slog.DiscardHandler), Progress: runner.NewProgress(),
-		Secrets: &config.Secrets{},
+		Secrets: &config.Secrets{}, Pipeline: run.Name,
 	}
 	return transform.OpenTrial(ctx, run.Name, nil, run.Config, d, nil)
 }

@@ -17,6 +17,7 @@ const (
 	Event          = "function.event"
 	Runtime        = "function.runtime"
 	Renames        = "function.renames.accepted"
+	Columns        = "function.columns"
 	Destination    = "function.destination"
 )
 
@@ -60,8 +61,14 @@ func stepKeys() []configdef.Key {
 		{
 			Name: Renames, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Function",
 			Example: "customers.mail,clients",
-			Doc: "New names, as TABLE or TABLE.COLUMN, that hide nothing from the function's masks. With table events, " +
-				"another rename at the source stops the task. Use * for a function that masks nothing.",
+			Doc: "New names, as TABLE or TABLE.COLUMN, that hide nothing from the function's masks. Use * for a " +
+				"function that masks nothing. In a pipeline, millrace pipeline accept does the same.",
+		},
+		{
+			Name: Columns, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Function",
+			Example: "email,deleted",
+			Doc: "Columns that the function reads or masks. A table waits if one of them is renamed or dropped, or gets " +
+				"another type. The worker adds the columns that it sees the function change.",
 		},
 		{
 			Name: Destination, Type: configdef.Boolean, Default: "false", Importance: configdef.Low, Group: "Function",

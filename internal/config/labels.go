@@ -3,5 +3,5 @@ package config
 // DeliveriesLabel is a label with the value true of each worker that knows complete deliveries.
 const DeliveriesLabel = "feature.deliveries"
 
-// MasksLabel is the same for the workers that know the key StreamMasks.
+// MasksLabel is the same for the workers that know the keys StreamMasks and StreamProtect.
 const MasksLabel = "feature.masks"

@@ -21,6 +21,15 @@ type Secrets struct {
 	mu    sync.Mutex        // guards: found
 	found map[string]string // form of a value → reference
 	swap  atomic.Pointer[strings.Replacer]
+	// filter is the function of HideAlso, or nil.
+	filter atomic.Pointer[func(string) string]
+}
+
+// HideAlso makes all text pass a further filter, in place of an earlier one. s may be nil.
+func (s *Secrets) HideAlso(filter func(string) string) {
+	if s != nil {
+		s.filter.Store(&filter)
+	}
 }
 
 // Learn looks up what the references of a config resolve to on this node.
@@ -48,7 +57,13 @@ func (s *Secrets) add(given map[string]string, resolve resolver) {
 
 // Text returns text with each secret replaced by its reference.
 func (s *Secrets) Text(text string) string {
-	if s == nil || s.swap.Load() == nil {
+	if s == nil {
+		return text
+	}
+	if filter := s.filter.Load(); filter != nil {
+		text = (*filter)(text)
+	}
+	if s.swap.Load() == nil {
 		return text
 	}
 	return s.swap.Load().Replace(text)
@@ -75,7 +90,7 @@ type hiding struct {
 
 // Handle implements slog.Handler.
 func (h hiding) Handle(ctx context.Context, r slog.Record) error {
-	if h.secrets.swap.Load() == nil {
+	if h.secrets.swap.Load() == nil && h.secrets.filter.Load() == nil {
 		return h.Handler.Handle(ctx, r)
 	}
 	out := slog.NewRecord(r.Time, r.Level, h.secrets.Text(r.Message), r.PC)

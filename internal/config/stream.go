@@ -17,6 +17,8 @@ const (
 	StreamTruncations = "stream.truncations"
 	StreamWholeTables = "stream.whole.tables"
 	StreamMasks       = "stream.masks"
+	StreamContracts   = "stream.contracts"
+	StreamProtect     = "stream.protect"
 	ParkSecret        = "errors.park.secret"
 	ParkSteps         = "errors.park.steps"
 	ParkRows          = "errors.park.rows"
@@ -43,6 +45,9 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 	}
 	if kind == connectors.KindSource {
 		keys = append(keys, configdef.Key{
+			Name: StreamProtect, Type: configdef.String, Default: "",
+			Doc: "Pipelines set this key for protect. A row waits if the steps leave a value of these columns in it.",
+		}, configdef.Key{
 			Name: StreamReaders, Type: configdef.List, Default: "",
 			Doc: "Pipelines set this key to the connectors that read the stream topic. A load stays only a few " +
 				"seconds ahead of the fastest of them, so that changes do not wait behind it.",
@@ -86,6 +91,11 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 				"the present masks to earlier records.",
 		})
 	}
+	keys = append(keys, configdef.Key{
+		Name: StreamContracts, Type: configdef.String, Default: "",
+		Doc: "Pipelines set this key. It has the tables and columns of the steps in other connectors, for the check " +
+			"of contracts.",
+	})
 	for i := range keys {
 		keys[i].Importance, keys[i].Group, keys[i].Rows = configdef.Low, "Common", configdef.RowsStay
 	}

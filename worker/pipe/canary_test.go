@@ -188,7 +188,9 @@ func keepCanary(t *testing.T, seed uint64, ill string) {
 			b.in[i].Offset = offset
 			offset++
 		}
-		c.submit(b, 0)
+		if err := c.submit(t.Context(), b, 0); err != nil {
+			t.Error(err)
+		}
 		all = append(all, b)
 		time.Sleep(time.Duration(rnd.IntN(30)) * time.Millisecond)
 	}
@@ -213,7 +215,9 @@ func keepCanary(t *testing.T, seed uint64, ill string) {
 	for i := range b.in {
 		b.in[i].Offset = offset
 	}
-	c.submit(b, 0)
+	if err := c.submit(t.Context(), b, 0); err != nil {
+		t.Error(err)
+	}
 	if err := c.wait(limit, b); err != nil {
 		t.Fatal(err)
 	}

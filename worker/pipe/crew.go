@@ -29,6 +29,10 @@ type crew struct {
 	state  *taskState      // nil unless the function may keep state
 	pool   *pool
 	shadow atomic.Pointer[shadow] // nil: there is none
+	// checkpoint is nil if the step has no contract. contract is that of the version in the checkpoint.
+	book       *contractBook
+	checkpoint *checkpoint
+	contract   atomic.Pointer[Contract]
 	// unread and queued count the changes that wait for the step in its input, and as parked changes.
 	// stopped counts the parked changes behind a failure, which need no instances.
 	unread, queued, stopped atomic.Int64
@@ -43,12 +47,13 @@ type crew struct {
 }
 
 // newCrew starts the function and returns when it is up. A version that has never worked and does not start leaves the work to the one that has.
-func newCrew(ctx context.Context, d runner.Deps, o Options, state *taskState) (*crew, error) {
+func newCrew(ctx context.Context, d runner.Deps, o Options, state *taskState, book *contractBook) (*crew, error) {
 	if state != nil && o.State.Operator != nil {
 		state = nil // it belongs to the operator, and does not expire
 	}
 	ctx = keyed.With(ctx, keyed.Access{Enabled: state != nil})
 	c := &crew{Deps: d, opts: o, state: state, door: make(chan struct{}, 1), filter: tableFilter{tables: o.Tables}}
+	c.book, c.checkpoint = book, newStepCheckpoint(book, &o)
 	if o.Output != "" {
 		c.routes = map[string]bool{o.Output: true}
 		for _, t := range o.Routes {
@@ -180,17 +185,29 @@ func (c *crew) close() {
 }
 
 // submit queues a batch; behind is how many records there are after it.
-func (c *crew) submit(b *batch, behind int64) {
+func (c *crew) submit(ctx context.Context, b *batch, behind int64) error {
 	c.door <- struct{}{}
 	defer func() { <-c.door }()
+	refused, err := c.screen(ctx, b.in)
+	if err != nil {
+		return err
+	}
 	b.open()
 	mine := make([]int, 0, len(b.in))
 	for i := range b.in {
-		if c.filter.needsCall(&b.in[i]) {
+		o, isRefused := refused[i]
+		if !isRefused && c.filter.needsCall(&b.in[i]) {
 			mine = append(mine, i)
-		} else {
-			b.finish(i, &Outcome{Action: Keep, Bypassed: true})
+			continue
 		}
+		if !isRefused {
+			b.outcomes[i] = Outcome{Action: Keep, Bypassed: true}
+			if err := c.checkpoint.checkValues(ctx, b.in[i:i+1], b.outcomes[i:i+1]); err != nil {
+				return err
+			}
+			o = b.outcomes[i]
+		}
+		b.finish(i, &o)
 	}
 	if c.canary != nil {
 		var theirs []int
@@ -200,6 +217,7 @@ func (c *crew) submit(b *batch, behind int64) {
 	if len(mine) > 0 {
 		c.pool.add(b, mine, behind)
 	}
+	return nil
 }
 
 func (c *crew) hasCanary() bool {
@@ -228,7 +246,7 @@ func (c *crew) showCopies(in []kafka.Fetched, out []Outcome) {
 	encodeResults(out)
 	b := &batch{}
 	for i := range in {
-		if !out[i].Skipped {
+		if !out[i].Skipped && out[i].code == "" {
 			b.in, b.outcomes = append(b.in, detach(in[i])), append(b.outcomes, out[i])
 		}
 	}

@@ -41,3 +41,19 @@ func (p *Parking) start(ctx context.Context, in []kafka.Fetched, s *sequence, is
 	}
 	return started, err
 }
+
+// ColumnNamer is a Function whose text may show the columns that it uses, under any condition.
+//
+// Deprecated: No task asks for them. Set Plan.Contract.
+type ColumnNamer interface {
+	// NamedColumns returns those columns for a table's topic. ok is false if the text is not available.
+	NamedColumns(topic string) (columns []string, ok bool)
+}
+
+// RenameAcceptor is a Function whose user can confirm that a rename hides nothing from it.
+//
+// Deprecated: No task asks for that. Set Plan.Contract.
+type RenameAcceptor interface {
+	// AcceptsRename gets the new name, as TABLE or TABLE.COLUMN.
+	AcceptsRename(name string) bool
+}

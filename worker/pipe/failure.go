@@ -1,6 +1,7 @@
 package pipe
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -25,12 +27,12 @@ func (o *Outcome) Cause() error {
 	if o.table == "" {
 		return errors.New(o.Reason)
 	}
-	return connectors.WithCode(errors.New(describeFailure(o.step, o.table, o.Key, o.Reason)), connectors.CodeStepFails, "")
+	return connectors.WithCode(errors.New(describeFailure(o)), cmp.Or(o.code, connectors.CodeStepFails), "")
 }
 
-// describeFailure words a step's failure. step is the name of a transform, or empty.
-func describeFailure(step, table, key, reason string) string {
-	who := "The step"
+// describeFailure words a step's failure.
+func describeFailure(o *Outcome) string {
+	who, step := "The step", o.step
 	switch number, isNumbered := strings.CutPrefix(step, "step"); {
 	case isNumbered:
 		who = "Step " + number
@@ -38,13 +40,26 @@ func describeFailure(step, table, key, reason string) string {
 		who = "The function"
 	case step == "select":
 		who = "The condition in when"
+	case step == protectStep:
+		who = "The setting protect"
+	case step == contracts.TemplateStep:
+		who = "A template"
 	case step != "":
 		who += " " + strconv.Quote(step)
 	}
-	if key == "" {
-		return fmt.Sprintf("%s fails on table %s: %s", who, table, reason)
+	verb := "fails on"
+	if o.code != "" {
+		verb = "holds"
 	}
-	return fmt.Sprintf("%s fails on the row %s of table %s: %s", who, key, table, reason)
+	if o.Key == "" {
+		return fmt.Sprintf("%s %s table %s: %s", who, verb, o.table, o.Reason)
+	}
+	return fmt.Sprintf("%s %s the row %s of table %s: %s", who, verb, o.Key, o.table, o.Reason)
+}
+
+// FixFor returns the advice for a table that waits for a step, by the code of its problem.
+func FixFor(code connectors.Code, pipeline, table string) string {
+	return cmp.Or(contracts.Advice(code, pipeline, table), FixForWaitingTable(pipeline, table))
 }
 
 // FixForWaitingTable returns the advice for a table whose changes wait for a failed step.

@@ -57,9 +57,13 @@ func (f *flight) take(ctx context.Context, from, to int) ([]Outcome, error) {
 		}
 	}
 	for i, step := range f.steps.after {
-		if err := step.continueWith(ctx, f.in[from:to], out, i+1 < len(f.steps.after)); err != nil {
+		isContinued := i+1 < len(f.steps.after) || f.steps.boundary.protects()
+		if err := step.continueWith(ctx, f.in[from:to], out, isContinued); err != nil {
 			return nil, err
 		}
+	}
+	if err := f.steps.boundary.leave(ctx, f.in[from:to], out); err != nil {
+		return nil, err
 	}
 	encodeResults(out)
 	return out, nil

@@ -33,6 +33,7 @@ type stepChain struct {
 	before, after []*crew
 	// settledRows is nil without TrackRows.
 	settledRows func(*kafka.Fetched) []int
+	boundary    *boundary
 }
 
 func inlineOf(before []*crew, main *crew) *Inline {
@@ -42,11 +43,23 @@ func inlineOf(before []*crew, main *crew) *Inline {
 // backlogBytes is the smallest batch that suggests a backlog.
 const backlogBytes = 64 << 10
 
-// NewInline starts the step of o and the steps after it. It returns nil if o is nil.
+// NewInline starts the step of o and the steps after it. It returns nil if o is nil, and the task's
+// config has no columns to check.
 func NewInline(ctx context.Context, d runner.Deps, o *Options) (*Inline, error) {
+	if o == nil && d.Settings.Contracts+d.Settings.Protect == "" {
+		return nil, nil
+	}
+	book, err := newContractBook(d)
+	if err != nil {
+		return nil, err
+	}
+	boundary, err := newBoundary(book)
+	if err != nil || o == nil && boundary == nil {
+		return nil, err
+	}
 	var f *Inline
-	for ; o != nil; o = o.Then {
-		step, err := newCrew(ctx, d, *o, nil)
+	for o = cmp.Or(o, passThroughOptions()); o != nil; o = o.Then {
+		step, err := newCrew(ctx, d, *o, nil, book)
 		switch {
 		case err != nil:
 			f.Close()
@@ -57,6 +70,7 @@ func NewInline(ctx context.Context, d runner.Deps, o *Options) (*Inline, error) 
 			f = inlineOf(f.all(), step)
 		}
 	}
+	f.boundary = boundary
 	return f, nil
 }
 
@@ -78,6 +92,9 @@ func (f *Inline) Run(ctx context.Context, g *errgroup.Group) {
 func (f *Inline) Close() {
 	for _, step := range f.all() {
 		step.close()
+	}
+	if f != nil {
+		f.main.book.close()
 	}
 }
 
@@ -161,8 +178,15 @@ func (f *Inline) start(ctx context.Context, in []kafka.Fetched, s *sequence, isB
 	}
 	b.in = in
 	needsRows := len(in) > 0 && f.needsRows(in)
-	if len(f.before) > 0 || needsRows {
+	refused, err := f.boundary.enter(ctx, in, f.main.opts.Program)
+	if err != nil {
+		return nil, err
+	}
+	if len(f.before) > 0 || needsRows || len(refused) > 0 {
 		started.earlier = keepAll(len(in))
+		for i, o := range refused {
+			started.earlier[i] = o
+		}
 		for _, step := range f.before {
 			if err := step.continueWith(ctx, in, started.earlier, true); err != nil {
 				return nil, err
@@ -176,14 +200,13 @@ func (f *Inline) start(ctx context.Context, in []kafka.Fetched, s *sequence, isB
 		}
 	}
 	for i := range b.in {
-		b.in[i].Continued = len(f.after) > 0
+		b.in[i].Continued = len(f.after) > 0 || f.boundary.protects()
 	}
 	b.outcomes = make([]Outcome, len(b.in))
 	if time.Now().After(f.streakEnd) || kafka.Size(b.in) < backlogBytes {
 		f.streak = 0
 	}
-	f.main.submit(b, max(f.streak, f.main.backlog()))
-	return started, nil
+	return started, f.main.submit(ctx, b, max(f.streak, f.main.backlog()))
 }
 
 // wait returns when a whole flight is finished. A source cannot count its backlog before the step, so
@@ -258,7 +281,9 @@ func (c *crew) continueWith(ctx context.Context, in []kafka.Fetched, out []Outco
 		next[i].Continued = isContinued
 	}
 	b := &batch{in: next, outcomes: make([]Outcome, len(next))}
-	c.submit(b, 0)
+	if err := c.submit(ctx, b, 0); err != nil {
+		return err
+	}
 	if err := c.wait(ctx, b); err != nil {
 		return err
 	}

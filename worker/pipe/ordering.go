@@ -25,7 +25,7 @@ func (o *ordering) of(m *kafka.Fetched) dispatch.Order {
 	if t := TransactionIn(m); t != nil {
 		return t.Order
 	}
-	if tableevent.Is(m) { // the keys of a renamed table change, and the function must be checked first
+	if tableevent.Is(m) { // the keys of a renamed table change
 		e := eventOf(m)
 		return dispatch.Order{Fence: e != nil && e.Rename != nil}
 	}

@@ -208,10 +208,7 @@ func eventOf(m *kafka.Fetched) *tableevent.Event {
 
 // formerName returns the name that an event's table has had before it.
 func formerName(e *tableevent.Event) string {
-	if e.Rename == nil {
-		return e.Name
-	}
-	return e.Rename.Former.Schema + "." + e.Rename.Former.Name
+	return cmp.Or(e.FormerName(), e.Name)
 }
 
 // replacesRows reports whether earlier rows of the table must not follow an event, which may be nil.
@@ -294,7 +291,7 @@ func (p *Parking) keysOf(m *kafka.Fetched) (keys []string) {
 func (p *Parking) ownQueue(m *kafka.Fetched, o *Outcome) (id parked.QueueID, ok bool) {
 	id.Table = tableOf(m)
 	if !slices.Contains(p.Settings.ParkSteps, o.step) && !slices.Contains(p.Settings.ParkSteps, "*") ||
-		o.Retriable || p.parkedKeys(id.Table) >= parkedKeysMax {
+		o.Retriable || o.code != "" || p.parkedKeys(id.Table) >= parkedKeysMax {
 		return id, false
 	}
 	if keys := p.keysOf(m); len(keys) == 1 && !isWhole(&p.Settings, id.Table) {
@@ -383,6 +380,7 @@ func (p *Parking) noteFailure(q *parked.Queue, o *Outcome) {
 	if q == p.shared {
 		q.FailedTable = o.table
 	}
+	q.Code = o.code
 	q.Step, q.Row, q.Cause = o.step, o.Key, strings.ToValidUTF8(cause[:min(len(cause), causeBytesMax)], "")
 }
 

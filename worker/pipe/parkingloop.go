@@ -13,15 +13,15 @@ import (
 // submit starts the work on a batch. While changes wait, the writer calls the function instead,
 // because only it knows which messages must wait too. Such a batch has no outcomes. The writer also
 // calls a destination, whose effects must not overtake a failed change, and a step whose tables may queue.
-func (l *loop) submit(b *batch, behind int64) {
+func (l *loop) submit(ctx context.Context, b *batch, behind int64) error {
 	writerCalls := l.parking != nil && (l.parking.Busy() || l.opts.Destination || l.parking.queuesSlowTables())
 	if !writerCalls && l.uncalled.Load() == 0 {
-		l.crew.submit(b, behind)
-		return
+		return l.crew.submit(ctx, b, behind)
 	}
 	l.uncalled.Add(1)
 	b.outcomes, b.done = nil, make(chan struct{})
 	close(b.done)
+	return nil
 }
 
 // portion returns the largest size of the next batch.

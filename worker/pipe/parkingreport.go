@@ -28,7 +28,8 @@ func (p *Parking) report() {
 			catchingUp[q.Table] = true
 			f.Message = fmt.Sprintf("Changes of table %s have waited for a step, and are catching up", q.Table)
 		case q.Key == "":
-			f.Fix = FixForWaitingTable(p.Pipeline, q.Table)
+			f.Code = cmp.Or(q.Code, f.Code)
+			f.Fix = FixFor(f.Code, p.Pipeline, cmp.Or(q.FailedTable, q.Table))
 		case listed[q.Table]:
 			continue
 		default:
@@ -54,7 +55,9 @@ func (p *Parking) report() {
 }
 
 func describeQueue(q *parked.Queue) string {
-	return describeFailure(q.Step, cmp.Or(q.FailedTable, q.Table), q.Row, q.Cause)
+	return describeFailure(&Outcome{
+		step: q.Step, table: cmp.Or(q.FailedTable, q.Table), Key: q.Row, Reason: q.Cause, code: q.Code,
+	})
 }
 
 func countStopped(queues []*parked.Queue) (changes int64) {

@@ -68,6 +68,8 @@ type Outcome struct {
 
 	// step and table locate a Fail in a pipeline.
 	step, table string
+	// code is set if the message breaks a contract.
+	code connectors.Code
 }
 
 // Err is why a record failed. A task that fails with what may pass later begins anew by itself.
@@ -134,6 +136,8 @@ type Plan struct {
 	Function, Version, Digest string
 	// Prove has one instance started at the beginning, whatever Scale says, so that it shows whether it starts.
 	Prove bool
+	// Contract is nil if the step neither reads nor changes a column.
+	Contract *Contract
 }
 
 // batchesMax bounds the batches between reader and writer; max.bytes.in.flight bounds their size.
@@ -223,7 +227,12 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 		}
 		defer parking.Close()
 	}
-	hands, err := newCrew(ctx, d, o, state)
+	contracts, err := newContractBook(d)
+	if err != nil {
+		return err
+	}
+	defer contracts.close()
+	hands, err := newCrew(ctx, d, o, state, contracts)
 	if err != nil {
 		return err
 	}
@@ -355,7 +364,9 @@ func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 			}
 			unread := l.backlog.Unfetched(positions) + int64(len(msgs))
 			l.crew.unread.Store(unread)
-			l.submit(b, unread)
+			if err := l.submit(ctx, b, unread); err != nil {
+				return err
+			}
 			select {
 			case out <- b:
 			case <-ctx.Done():

@@ -3,6 +3,7 @@ package pipe
 import (
 	"context"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/kafka"
 )
@@ -82,6 +83,9 @@ func (s *TransactionSteps) Select(ctx context.Context, in []kafka.Fetched) ([]Se
 		o, out, own := &outcomes[i], &selected[i], results[bounds[i]:bounds[i+1]]
 		if again(o) {
 			return nil, o.Err()
+		}
+		if o.code != "" { // the task waits, and the user discards no transaction for it
+			return nil, connectors.Retriable(o.Cause())
 		}
 		if o.Action == Fail {
 			out.Err = o.Cause()

@@ -21,7 +21,7 @@ type tableFilter struct {
 func (f *tableFilter) needsCall(m *kafka.Fetched) bool {
 	if tableevent.Is(m) {
 		e := eventOf(m)
-		if e != nil && e.Rename != nil { // the step may have got the table under its old name
+		if e != nil && e.Rename != nil { // it must follow the calls under the table's old name
 			return true
 		}
 		if e == nil || e.Sample == nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
@@ -191,10 +192,13 @@ func (p *Parking) startEntries(ctx context.Context, d *drain, n int) error {
 		return nil
 	}
 	started, err := p.start(ctx, in, d.sequence, true)
+	if err != nil {
+		return err
+	}
 	for i, e := range called {
 		e.ticket, e.outcome = ticket{started, i}, nil
 	}
-	return err
+	return nil
 }
 
 // followsOtherQueue reports whether an entry is a rename, and another queue may have earlier changes
@@ -283,6 +287,8 @@ func (p *Parking) settle(ctx context.Context, d *drain, m *kafka.Fetched, o *Out
 		return msgs, true, err
 	case o.Skipped:
 		err = p.rewind(ctx, d)
+	case contracts.IsAboutTable(o.code):
+		err = p.stopDrain(ctx, d, o)
 	case d.maySkip && (q.Key != "" || q.Cause != ""), !o.Retriable && p.Settings.Dead.TolerateAll:
 		p.discard(q, o)
 		if d.maySkip {

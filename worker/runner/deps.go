@@ -69,6 +69,8 @@ type Settings struct {
 	Late, Events, Truncations bool
 	ParkSecret                string
 	ParkSteps                 []string
+	// Contracts and Protect are the JSON in config.StreamContracts and config.StreamProtect.
+	Contracts, Protect string
 	// WholeTables matches the tables of the targets that take whole transactions. It is nil without any.
 	WholeTables *regexp.Regexp
 	// ParkRows is true if a sink of events holds back only the key of a rejected row.

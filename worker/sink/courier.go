@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
@@ -273,7 +274,7 @@ func rowOf(err error) string {
 
 func (c *courier) describe(t *table, r *rows, b blame) *rowError {
 	row := c.rows.label(r, b.index, b.rejection)
-	if code, _ := connectors.CodeOf(b.err); code == connectors.CodeStepFails {
+	if code, _ := connectors.CodeOf(b.err); contracts.WaitsForStep(code) {
 		return &rowError{error: b.err, row: row}
 	}
 	who, what := "The target rejects", "the row "+row

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/worker/pipe"
@@ -74,7 +75,7 @@ func (l *loop) senderLeavesOut(m *kafka.Fetched) bool {
 		return true
 	}
 	h := l.tables.tableOf(m).openHold()
-	if h == nil || h.Cause == "" || h.Code != connectors.CodeStepFails {
+	if h == nil || h.Cause == "" || !contracts.WaitsForStep(h.Code) {
 		return false
 	}
 	h.leftOutEnd = max(h.leftOutEnd, m.Offset+1)

@@ -9,9 +9,6 @@ import (
 	"github.com/millrace/millrace/internal/kafka"
 )
 
-// AcceptsRename implements pipe.RenameAcceptor.
-func (rowStep) AcceptsRename(string) bool { return true }
-
 // sendRename sends the event of a rename within schema d.
 func (r *rig) sendRename(from, to, id string) {
 	e := tableevent.Event{

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/telemetry/delay"
 	"github.com/millrace/millrace/worker/deadletter"
@@ -383,7 +384,7 @@ func (l *loop) reject(ctx context.Context, m *kafka.Fetched, nth int32, stage st
 		return nil
 	case l.suspendsAt(m):
 		// A step names the row, and the user of a pipeline does not know its topics.
-		if code, _ := connectors.CodeOf(cause); code != connectors.CodeStepFails && l.Pipeline == "" {
+		if code, _ := connectors.CodeOf(cause); !contracts.WaitsForStep(code) && l.Pipeline == "" {
 			cause = fmt.Errorf("record %v@%d: %w", partitionOf(m), m.Offset, cause)
 		}
 		return l.suspend(ctx, l.tables.tableOf(m), m, cause)

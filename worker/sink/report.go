@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/pipe"
@@ -110,8 +111,8 @@ func (c *catalog) findingOf(t *table, h *hold) connectors.Finding {
 		f.Code, cause = connectors.CodeRecordsLost, causeLost
 		f.Fix = "stop the connector, delete the topic's offsets (millrace connector offsets set), and load the table again"
 	}
-	if f.Code == connectors.CodeStepFails {
-		f.Message, f.Fix = cause, pipe.FixForWaitingTable(c.Pipeline, t.Name)
+	if contracts.WaitsForStep(f.Code) {
+		f.Message, f.Fix = cause, pipe.FixFor(f.Code, c.Pipeline, t.Name)
 		return f
 	}
 	if f.Code == connectors.CodeRowRejected {

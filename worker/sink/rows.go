@@ -53,6 +53,9 @@ func (l *loop) decode(r *rows, msgs []kafka.Fetched, outcomes []pipe.Outcome, he
 				m.Headers = outcomes[i].Records[0].Headers
 			}
 			stage, err = deadletter.StageConverter, l.readTableEvent(r, &m, i)
+			if outcomes != nil && outcomes[i].Action == pipe.Fail && err == nil {
+				r.events[i].refusal = outcomes[i].Cause()
+			}
 		case outcomes == nil:
 			stage, err = l.read(r, msgs[i], msgs[i].Topic)
 		default:

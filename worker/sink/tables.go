@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -20,6 +21,8 @@ type tableEvent struct {
 	sample record.Record
 	// problem is the error of a converter or a transform with the sample row.
 	problem error
+	// refusal is the error of a step whose contract the event's table breaks.
+	refusal error
 }
 
 // readTableEvent adds the event of message number at. Its sample row takes the way of real rows.
@@ -148,11 +151,14 @@ func (l *loop) applyOrHold(ctx context.Context, t *table, m *kafka.Fetched, e *t
 	if err := l.holdRename(ctx, t, m); err != nil || l.skips(t, m.Offset) {
 		return err
 	}
-	err := l.followTable(ctx, t, m, e)
-	if err == nil {
-		return nil
+	// A copy must not follow the shape that a step refuses. A target of events waits at the table's next row.
+	err := e.refusal
+	if code, _ := connectors.CodeOf(err); l.Settings.Events || !contracts.IsHold(code) {
+		if err = l.followTable(ctx, t, m, e); err == nil {
+			return nil
+		}
+		err = fmt.Errorf("cannot apply the event %s of table %s: %w", e.event.Kind, e.event.Name, err)
 	}
-	err = fmt.Errorf("cannot apply the event %s of table %s: %w", e.event.Kind, e.event.Name, err)
 	if ctx.Err() != nil || connectors.IsRetriable(err) || connectors.WantsRestart(err) || !l.canSuspend(m) {
 		return err
 	}

@@ -3,7 +3,9 @@ package source
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
@@ -26,7 +28,7 @@ func (l *loop) addTableEvent(ctx context.Context, b *bundle, r *record.Record, f
 	e.Name, e.Origin = nameOf(from.Table), r.Topic
 	l.marker.markEvent(&e.TableEvent)
 	var err error
-	if e.Rename, err = l.renameOf(r, from.Table); err != nil {
+	if e.Rename, err = renameOf(r); err != nil {
 		return err
 	}
 	sample := tableevent.SampleRecord(r.Topic, from.Table)
@@ -70,6 +72,16 @@ func (l *loop) addTableEvent(ctx context.Context, b *bundle, r *record.Record, f
 		return err
 	}
 	return l.broadcast(ctx, b, sample.Topic, &e)
+}
+
+// renameOf returns the rename that the record of a table's event announces, or nil.
+func renameOf(r *record.Record) (*tableevent.Rename, error) {
+	at := slices.IndexFunc(r.Headers, func(h record.Header) bool { return h.Key == tableevent.FormerHeader })
+	if at < 0 {
+		return nil, nil
+	}
+	var rename tableevent.Rename
+	return &rename, json.Unmarshal(r.Headers[at].Value, &rename.Former)
 }
 
 func (l *loop) encodeSample(r *record.Record) (*tableevent.Sample, error) {

@@ -24,7 +24,9 @@ func (f *Function) TakesSamples() bool { return f.sessions.latest().changes != n
 // TakesDrafts reports whether the function gets rows, and not the bytes of messages.
 func (f *Function) TakesDrafts() bool { return f.sessions.latest().changes != nil }
 
-// AcceptsRename implements pipe.RenameAcceptor.
+// AcceptsRename reports whether function.renames.accepted has a name.
+//
+// Deprecated: Tasks read that key through the plan's Contract.
 func (f *Function) AcceptsRename(name string) bool {
 	return slices.Contains(f.opts.Renames, name) || slices.Contains(f.opts.Renames, "*")
 }
@@ -58,8 +60,8 @@ func newChangeCaller(ctx context.Context, o *Options, options *transformv1.Chang
 	if !k.runner.destination {
 		k.runner.oldRows = oldRowsOfFunction(o.OldRows, options)
 	}
-	if isOpaque := !options.Deterministic || options.State; isOpaque && !k.runner.destination && o.columns != nil {
-		k.runner.effects = o.columns.effects
+	if !k.runner.destination {
+		k.runner.effects = o.effectLog(!options.Deterministic || options.State)
 	}
 	if options.Packed {
 		k.packer = &packer{}

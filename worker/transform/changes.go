@@ -31,7 +31,7 @@ type changeRunner struct {
 	output string
 	// enableDeletes tells the user how to set options.Deletes.
 	enableDeletes string
-	// masked are columns that each table must have. A renamed one would pass unmasked.
+	// masked are columns that each table must have. It is nil in a pipeline, where a contract says so.
 	masked []string
 	// destination gives the handler all deletes, and discards its results.
 	destination bool
@@ -41,7 +41,7 @@ type changeRunner struct {
 	ignoresBefore bool
 	// oldRows is nil unless the handler also gets old rows.
 	oldRows *oldRowPolicy
-	// effects is nil unless comparisons need to know what the handler changes.
+	// effects is nil unless contracts or comparisons need to know what the handler changes.
 	effects *change.EffectLog
 	call    changeCall
 }

@@ -131,14 +131,16 @@ func planOf(v configdef.Values, d runner.Deps) (pipe.Plan, error) {
 		return pipe.Plan{}, errors.New("a join or sum needs whole tables, so it cannot be tried on some records")
 	}
 	if len(v.List(spec.SelectOrigins)) > 0 {
-		return pipe.Plan{Scale: scaleOf(v, d), Open: forTables(v.String(spec.Tables), openSelection(v, d))}, nil
+		open := forTables(v.String(spec.Tables), openSelection(v, d))
+		return pipe.Plan{Scale: scaleOf(v, d), Open: open, Contract: conditionContract(v)}, nil
 	}
 	if v.String(spec.Mapping) != "" {
-		return pipe.Plan{Scale: scaleOf(v, d), Open: forTables(v.String(spec.Tables), openExpression(v, d))}, nil
+		open := forTables(v.String(spec.Tables), openExpression(v, d))
+		return pipe.Plan{Scale: scaleOf(v, d), Open: open, Contract: mappingContract(v, d)}, nil
 	}
 	o, err := optionsOf(v, d)
 	o.columns = newColumnStore(d, o.Command, o.Addresses, o.Config)
-	plan := pipe.Plan{Scale: scaleOf(v, d)}
+	plan := pipe.Plan{Scale: scaleOf(v, d), Contract: functionContract(fmt.Sprint(o.Command, o.Addresses), v, d, &o)}
 	instances := placer{
 		opts: o, deps: d, tables: v.String(spec.Tables), version: v.String(spec.Command),
 		isAuto: func() bool { return plan.Scale.Auto },
@@ -261,6 +263,7 @@ func edition(f *clusterv1.Function, version *clusterv1.FunctionVersion, raw map[
 		set(&o)
 	}
 	o.Files, o.version = files.of(version), version.Version
+	plan.Contract = functionContract(f.Name, v, d, &o)
 	plan.Scale = withinShare(scaleOf(v, d), f.Share)
 	instances := placer{
 		opts: o, deps: d, tables: v.String(spec.Tables), version: version.Digest,

@@ -18,9 +18,6 @@ func (destination) TakesSamples() bool { return true }
 // TakesDrafts reports whether the function does.
 func (d destination) TakesDrafts() bool { return pipe.TakesDrafts(d.Function) }
 
-// NamedColumns implements pipe.ColumnNamer. A destination masks nothing, so it accepts all renames.
-func (destination) NamedColumns(string) (columns []string, ok bool) { return nil, true }
-
 // Profile returns that of the function.
 func (d destination) Profile() pipe.Profile { return pipe.ProfileOf(d.Function) }
 

@@ -39,9 +39,6 @@ func withEvents(f *Function) (pipe.Function, error) {
 	return &trigger{f, codec}, nil
 }
 
-// AcceptsRename implements pipe.RenameAcceptor. The records pass unchanged, so the handler masks nothing.
-func (*trigger) AcceptsRename(string) bool { return true }
-
 // Profile names only the worker, because the handler's time is that of a whole event.
 func (t *trigger) Profile() pipe.Profile { return pipe.Profile{Worker: t.function.Profile().Worker} }
 

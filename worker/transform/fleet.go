@@ -139,20 +139,6 @@ func (p *placed) TakesSamples() bool {
 	return ok && inner.TakesSamples()
 }
 
-// NamedColumns implements pipe.ColumnNamer.
-func (p *placed) NamedColumns(topic string) (columns []string, ok bool) {
-	if inner, ok := p.Function.(pipe.ColumnNamer); ok {
-		return inner.NamedColumns(topic)
-	}
-	return nil, false
-}
-
-// AcceptsRename implements pipe.RenameAcceptor.
-func (p *placed) AcceptsRename(name string) bool {
-	inner, ok := p.Function.(pipe.RenameAcceptor)
-	return ok && inner.AcceptsRename(name)
-}
-
 type localProcess struct{ *hosting.Local }
 
 func (p localProcess) Failure() error { return forPool(p.Local.Failure()) }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/millrace/millrace/connectors/configdef"
@@ -36,8 +35,6 @@ type expression struct {
 	columns columnNotes
 	// converters read the keys of records that fail.
 	converters convert.Config
-	// renames are the values of function.renames.accepted.
-	renames []string
 	// stripper is nil unless a record mapping may mask only new rows.
 	stripper *oldStripper
 }
@@ -54,7 +51,6 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 		}
 		usage.Is("mapping", "")
 		e := &expression{mapping: m, text: v.String(spec.Mapping), limit: limit, usage: usage, converters: d.Converters}
-		e.renames = v.List(spec.Renames)
 		if !m.OnRows() {
 			if mapping.EditsOnlyNewRows(e.text) {
 				e.stripper = &oldStripper{}
@@ -74,7 +70,7 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 			isMapping: true, ignoresBefore: !m.Usage().NeedsOldValues(),
 			oldRows: oldRowsOfMapping(v.String(spec.OldRows), e),
 		}
-		if v.String(spec.Tables) != "" { // otherwise most tables lack the columns
+		if v.String(spec.Tables) != "" && d.Pipeline == "" { // otherwise most tables lack the columns
 			e.changes.masked = m.Usage().Masked
 		}
 		return e, nil
@@ -86,16 +82,6 @@ func (*expression) TakesSamples() bool { return true }
 
 // TakesDrafts reports whether the mapping gets rows, and not the bytes of messages.
 func (e *expression) TakesDrafts() bool { return e.changes != nil }
-
-// NamedColumns implements pipe.ColumnNamer.
-func (e *expression) NamedColumns(string) (columns []string, ok bool) {
-	return e.mapping.Usage().Mentions, true
-}
-
-// AcceptsRename implements pipe.RenameAcceptor. It counts only for a rename that a source has guessed.
-func (e *expression) AcceptsRename(name string) bool {
-	return slices.Contains(e.renames, name) || slices.Contains(e.renames, "*")
-}
 
 // errSlow: a record took too long.
 var errSlow = errors.New("the mapping takes longer than function.batch.timeout.ms")

@@ -37,18 +37,6 @@ func openSelection(v configdef.Values, d runner.Deps) openFunc {
 // TakesSamples is true, because samples pass unchanged.
 func (*selection) TakesSamples() bool { return true }
 
-// AcceptsRename implements pipe.RenameAcceptor. A condition masks nothing, so a rename that a source
-// has only guessed does not stop it.
-func (*selection) AcceptsRename(string) bool { return true }
-
-// NamedColumns implements pipe.ColumnNamer. After a rename, the condition would no longer match.
-func (s *selection) NamedColumns(string) (columns []string, ok bool) {
-	if s.when == nil {
-		return nil, true
-	}
-	return s.when.Usage().Read, true
-}
-
 // Close implements pipe.Function.
 func (*selection) Close() error { return nil }
 

@@ -77,23 +77,6 @@ func (t *tableFilter) Profile() pipe.Profile { return pipe.ProfileOf(t.Function)
 // TakesDrafts reports whether the function does.
 func (t *tableFilter) TakesDrafts() bool { return pipe.TakesDrafts(t.Function) }
 
-// NamedColumns implements pipe.ColumnNamer.
-func (t *tableFilter) NamedColumns(topic string) (columns []string, ok bool) {
-	if !t.tables.MatchString(topic) {
-		return nil, true
-	}
-	if inner, ok := t.Function.(pipe.ColumnNamer); ok {
-		return inner.NamedColumns(topic)
-	}
-	return nil, false
-}
-
-// AcceptsRename implements pipe.RenameAcceptor.
-func (t *tableFilter) AcceptsRename(name string) bool {
-	inner, ok := t.Function.(pipe.RenameAcceptor)
-	return ok && inner.AcceptsRename(name)
-}
-
 // Apply implements pipe.Function.
 func (t *tableFilter) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outcome, error) {
 	inner, ok := t.Function.(interface{ TakesSamples() bool })

@@ -46,6 +46,8 @@ type Options struct {
 	Launch func(context.Context) (Process, error)
 	// Named: Usage knows the function's name and version from whoever deployed it.
 	Named bool
+	// learned collects the effects of a function that no comparison needs. It is nil outside a pipeline.
+	learned *change.EffectLog
 	// version is the deployed version. It is empty for a plain command or address.
 	version string
 	// Config is the function's own.

@@ -9,13 +9,9 @@ import (
 // SampleRecord returns the insert of an invented row. No value is null, so that formats without a schema also show
 // the type of each column.
 func SampleRecord(topic string, t *record.Table) record.Record {
-	return inventRecord(topic, t, func(i int) record.Datum { return sampleValue(&t.Columns[i]) })
-}
-
-func inventRecord(topic string, t *record.Table, value func(column int) record.Datum) record.Record {
 	row := make(record.Row, len(t.Columns))
 	for i := range row {
-		row[i] = value(i)
+		row[i] = sampleValue(&t.Columns[i])
 	}
 	now := time.Now().UnixMilli()
 	return record.Record{

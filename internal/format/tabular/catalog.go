@@ -25,7 +25,7 @@ type catalog struct {
 	*options
 	topics topics
 	// renames belongs to the goroutine that calls admit.
-	renames renameFinders
+	renames newFieldsByTable
 	// overwriting is true while the first load replaces the rows of an earlier connector, whose
 	// inferred types are unknown.
 	overwriting atomic.Bool
@@ -40,7 +40,7 @@ type catalog struct {
 
 func newCatalog(o *options) (*catalog, error) {
 	d, err := newDecoder(o)
-	return &catalog{options: o, decoder: d, tables: map[string]*table{}, renames: renameFinders{}}, err
+	return &catalog{options: o, decoder: d, tables: map[string]*table{}, renames: newFieldsByTable{}}, err
 }
 
 // topics is the connectors.Cluster of a wrapped task. A mirror shapes its topics through it, and so

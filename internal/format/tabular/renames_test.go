@@ -25,16 +25,17 @@ func withFields(names []string, asJSON bool) record.Record {
 }
 
 // In a case, a comma ends a record, and a slash a batch.
-func TestGuessedRenames(t *testing.T) {
+func TestNewFieldsNameTheLackingColumns(t *testing.T) {
 	for _, c := range []struct{ in, key, csv, json string }{
 		{"id email / id Email", "", "Email:[email]", "Email:[email]"},
 		{"id email / id contact", "", "contact:[email]", "contact:[email]"},
-		{"id email / id email E-Mail", "", "E-Mail:[email]", "E-Mail:[email]"},
+		{"id email / id email E-Mail", "", "", ""},
 		{"id email / id email city", "", "", ""},
-		{"id email, id / id city", "", "city:[email]", ""},
+		{"id email, id / id city", "", "city:[email]", "city:[email]"},
+		{"id email / id city, id email city", "", "", ""},
 		{"id email, id / id mail", "", "mail:[email]", "mail:[email]"},
 		{"id contact, id email", "", "contact:[email] email:[contact]", ""},
-		{"Email", "table.columns.email=text", "Email:[email]", "Email:[email]"},
+		{"Email", "table.columns.email=text", "Email:[email] email:[Email]", "Email:[email] email:[Email]"},
 	} {
 		for asJSON, want := range map[bool]string{false: c.csv, true: c.json} {
 			given := configOf(strings.Fields(c.key)...)

@@ -48,6 +48,7 @@ func (t *task) announce(b *connectors.Batch, table *table, l *load, begins bool)
 	if begins && l != nil && l.covers(table) {
 		e.Kind = connectors.TableReloadBegun
 	}
+	e.Appeared = begins && l == nil && len(t.tables) > 1
 	description := table.event(e)
 	description.Headers = t.renames.of(table.id()).takeHeaders(table)
 	b.Records = append(b.Records, description)

@@ -47,6 +47,8 @@ type Queue struct {
 	// Step, Row and Cause describe the failure of the first change. Row is its key as the step got it.
 	// Cause is empty while the queue catches up.
 	Step, Row, Cause string
+	// Code is that of the problem, if the cause is a broken contract.
+	Code             connectors.Code `json:",omitempty"`
 	SinceMS, Waiting int64
 	// Done is the number of the last entry that has left the queue.
 	Done int64
