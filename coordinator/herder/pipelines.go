@@ -338,6 +338,29 @@ func (c pipelineCluster) SinkNotes(ctx context.Context, name string) (notes map[
 	return notes, err
 }
 
+func (c pipelineCluster) SaveNotes(ctx context.Context, owner string, notes []connectors.Note) error {
+	return c.withAdmin(ctx, func(admin *kafka.Admin) error {
+		topic := c.h.kafka.OffsetsTopic
+		partitions, err := admin.Partitions(ctx, topic)
+		messages := make([]kafka.Message, len(notes))
+		for i := 0; i < len(notes) && err == nil; i++ {
+			messages[i], err = kafka.NoteMessage(topic, partitions, owner, notes[i].Name, notes[i].Value)
+		}
+		if err != nil {
+			return err
+		}
+		producer, err := kafka.NewProducer(ctx, c.Kafka(), "", kafka.ProducerOptions{})
+		if err != nil {
+			return err
+		}
+		defer producer.Close()
+		if err := producer.Send(ctx, messages); err != nil {
+			return err
+		}
+		return producer.Commit(ctx)
+	})
+}
+
 func (c pipelineCluster) Rewind(ctx context.Context, connector string, offsets map[string]int64) error {
 	var in api.Offsets
 	for topic, offset := range offsets {

@@ -79,6 +79,10 @@ func pipelineRoutes() []route {
 			out: ok(api.ConfirmedCopies{}), about: "Confirm the repairs that wait for a user, or keep the copies' rows.",
 		},
 		{
+			method: http.MethodPost, path: one + "/acceptances", handle: acceptTable, in: api.Acceptance{},
+			out: ok(api.Acceptance{}), about: "Let a table continue that a step holds after a schema change.",
+		},
+		{
 			method: http.MethodPost, path: one + "/undo", handle: undoIncident, in: api.IncidentUndoRequest{},
 			out: ok(api.Undone{}), about: "Put the saved rows of an incident back into their copies.",
 		},
@@ -248,6 +252,15 @@ func confirmCopies(s *Server, r *http.Request) (int, any, error) {
 		return 0, nil, err
 	}
 	out, err := s.opts.Herder.Pipelines().Confirm(r.Context(), seg(r, 3), in)
+	return http.StatusOK, out, err
+}
+
+func acceptTable(s *Server, r *http.Request) (int, any, error) {
+	var in api.Acceptance
+	if err := body(r, &in); err != nil {
+		return 0, nil, err
+	}
+	out, err := s.opts.Herder.Pipelines().Accept(r.Context(), seg(r, 3), in)
 	return http.StatusOK, out, err
 }
 

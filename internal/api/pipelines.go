@@ -19,7 +19,8 @@ type PipelineSpec struct {
 	ShardColumn string `json:"shard_column,omitempty" yaml:"shard_column,omitempty"`
 	// Steps change the rows, in order, for all targets.
 	Steps []PipelineStep `json:"steps,omitempty" yaml:"steps,omitempty"`
-	// Protect lists the columns, as TABLE.COLUMN, whose values must not pass the steps unchanged.
+	// Protect lists columns, as TABLE.COLUMN, whose values must not leave their source unchanged. A row
+	// waits if the steps do not mask them. TABLE.COLUMN/MEMBER names a member of a document.
 	Protect []string `json:"protect,omitempty" yaml:"protect,omitempty"`
 	// OnNew is the policy for tables and columns that Approved lacks. The default is copy.
 	OnNew string `json:"on_new,omitempty" yaml:"on_new,omitempty" enum:"copy,hold"`

@@ -21,7 +21,7 @@ import (
 type deployment struct {
 	version, command, dir, file string
 	handler, event              string
-	addresses, renames          []string
+	addresses, renames, columns []string
 	tls, reinstall, reset       bool
 	ca, cert, key               string
 	config, env, set, unset     []string
@@ -89,6 +89,8 @@ func functionDeployCommand(c *client) *cobra.Command {
 	f.StringVar(&d.event, "event", "", "With --handler: the trigger for which it was written, lambda-kafka or fc-dts.")
 	f.StringSliceVar(&d.renames, "accept-rename", nil,
 		"New name at the source, TABLE or TABLE.COLUMN, that hides nothing from the function's masks; * accepts all.")
+	f.StringSliceVar(&d.columns, "columns", nil,
+		"Columns that the function reads or masks. A pipeline holds a table if one of them changes.")
 	f.StringVar(&d.file, "file", "", "Single file with the function's code. Without --command, the file itself is executed.")
 	f.StringArrayVar(&d.addresses, "address", nil, "Address of a running function, host:port; several addresses share the work.")
 	f.BoolVar(&d.tls, "tls", false, "Use TLS for --address.")
@@ -147,6 +149,7 @@ func (d *deployment) request(cmd *cobra.Command) (in api.DeployFunction, err err
 	}
 	put("command", "function.command", d.command)
 	put("event", "function.event", d.event)
+	put("columns", "function.columns", strings.Join(d.columns, ","))
 	put("accept-rename", "function.renames.accepted", strings.Join(d.renames, ","))
 	put("address", "function.address", strings.Join(d.addresses, ","))
 	put("tls", "function.tls", strconv.FormatBool(d.tls))

@@ -57,6 +57,7 @@ func (s *Service) finishDelete(ctx context.Context, p *Pipeline) (left []api.Lef
 		left = append(left, cleanTargets(ctx, p)...)
 	}
 	left = append(left, s.releaseTopics(ctx, p, clean)...)
+	s.forgetContracts(ctx, name)
 	if err := s.cluster.Delete(ctx, name); err != nil {
 		return nil, err
 	}

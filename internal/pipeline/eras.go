@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/pipeline/remask"
@@ -241,7 +241,7 @@ func newlyProtected(before, after api.PipelineSpec) (patterns []string) {
 	for _, entry := range after.Protect {
 		tables, column := remask.SplitProtected(entry)
 		masks := func(step api.PipelineStep) bool {
-			changed, _ := mapping.ChangedColumns(step.Mapping)
+			changed, _ := exprcolumns.Analyze(step.Mapping).Changed()
 			return slices.Contains(changed, column) && (len(step.Tables) == 0 || slices.Contains(step.Tables, tables))
 		}
 		if !slices.Contains(before.Protect, entry) && !slices.ContainsFunc(before.Steps, masks) {

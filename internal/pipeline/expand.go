@@ -38,6 +38,7 @@ func (d *definition) expand(l *layout) []Member {
 	placeOnUpgradedWorkers(x.members)
 	members, _ := d.withOldRows(x.members)
 	members, _ = d.withStepColumns(members)
+	members, _ = d.withContracts(members, l.secret)
 	return members
 }
 
@@ -68,7 +69,12 @@ func (x *expansion) addSource(s source) (topic string) {
 	if requests := x.requests[s.Name]; len(requests) > 0 {
 		c[connectors.ReloadRequestsKey] = encodeRequests(requests)
 	}
-	if len(steps) > 0 || x.parks { // changes can still wait for a step that was removed
+	if len(x.spec.Protect) > 0 {
+		c[config.StreamProtect] = encodeProtections(x.spec.Protect)
+		// A worker of an earlier release would ignore it.
+		c[config.PlacementLabels] = joinList(c[config.PlacementLabels], config.MasksLabel+"=true")
+	}
+	if len(steps) > 0 || len(x.spec.Protect) > 0 || x.parks { // changes can still wait for a step that was removed
 		c[config.ParkSecret] = x.secret
 	}
 	inside := min(insideSource(steps), x.insideMax)

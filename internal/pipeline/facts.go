@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
@@ -67,7 +68,7 @@ func (o observation) stream(source, sink Member) control.Stream {
 		Tables: map[string]control.TableFacts{},
 	}
 	isParked := func(p health.Problem) bool {
-		return p.Kind == health.Finding && (p.Code == connectors.CodeRowsParked || p.Code == connectors.CodeStepFails)
+		return p.Kind == health.Finding && (p.Code == connectors.CodeRowsParked || contracts.WaitsForStep(p.Code))
 	}
 	parkedTables := map[string]bool{}
 	for _, m := range o.Path(source.Part, sink.Part) {

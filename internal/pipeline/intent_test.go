@@ -119,6 +119,10 @@ func (c *memoryCluster) StartAtEnd(_ context.Context, connector, _ string) error
 	return c.write(func() { c.placed = append(c.placed, connector) })
 }
 
+func (*memoryCluster) SinkNotes(context.Context, string) (map[string]json.RawMessage, error) {
+	return nil, nil
+}
+
 func (c *memoryCluster) AwaitStop(context.Context, string) error { return c.stopErr }
 func (c *memoryCluster) FunctionVersion(string) string           { return c.version }
 func (*memoryCluster) FunctionScale(string) settings             { return nil }

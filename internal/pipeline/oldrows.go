@@ -136,8 +136,8 @@ func (p *Pipeline) oldRowsAdvice(tables []string) string {
 	return ""
 }
 
-// oldRowUpgrade gives transform.old.rows and table.step.columns to a pipeline of an earlier release.
-// Its connectors restart at their offsets.
+// oldRowUpgrade gives transform.old.rows, table.step.columns and stream.contracts to a pipeline of an
+// earlier release. Its connectors restart at their offsets.
 type oldRowUpgrade struct {
 	// checked is the last Pipeline.Index that has needed nothing.
 	checked uint64
@@ -150,8 +150,9 @@ func (u *oldRowUpgrade) run(ctx context.Context, s *Service, p *Pipeline) error 
 	next, changed := *p, false
 	if d, err := define(p.Spec); err == nil {
 		members, lackedOldRows := d.withOldRows(p.Members)
-		next.Members, changed = d.withStepColumns(members)
-		changed = changed || lackedOldRows
+		members, lackedColumns := d.withStepColumns(members)
+		next.Members, changed = d.withContracts(members, layoutOf(p, s.cluster.TopicPrefix()).secret)
+		changed = changed || lackedOldRows || lackedColumns
 	}
 	if !changed {
 		u.checked = p.Index

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/function/parked"
 )
 
@@ -70,10 +71,10 @@ func (s *Service) queuesOfSink(ctx context.Context, m Member) (queues []*parked.
 	}
 	topics := m.inputs()
 	for _, p := range problems {
-		if p.Table == "" || p.Code != connectors.CodeStepFails && p.Code != connectors.CodeRowRejected {
+		if p.Table == "" || !contracts.WaitsForStep(p.Code) && p.Code != connectors.CodeRowRejected {
 			continue
 		}
-		q := &parked.Queue{QueueID: parked.QueueID{Table: p.Table}, Cause: p.Message}
+		q := &parked.Queue{QueueID: parked.QueueID{Table: p.Table}, Cause: p.Message, Code: p.Code}
 		q.Row, q.SinceMS = parked.HeldRow(notes, topics, p.Table)
 		if p.Code == connectors.CodeRowRejected {
 			q.Step = aliasDelivery

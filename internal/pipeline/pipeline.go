@@ -206,6 +206,8 @@ type Cluster interface {
 	Rewind(ctx context.Context, connector string, offsets map[string]int64) error
 	// SinkNotes returns the notes of a sink connector by name.
 	SinkNotes(ctx context.Context, connector string) (map[string]json.RawMessage, error)
+	// SaveNotes stores notes under a name that no task writes them for. A note without a value is deleted.
+	SaveNotes(ctx context.Context, owner string, notes []connectors.Note) error
 	// LoadParked calls the log's Load.
 	LoadParked(ctx context.Context, log *parked.Log) error
 }

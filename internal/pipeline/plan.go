@@ -182,6 +182,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		p.checkRecordTables()
 		s.findUndeclared(ctx, p)
 		p.checkSteps(ctx)
+		p.checkProtection()
 		p.checkRemovedMasks()
 		p.checkSavedRows(s.savedBookOf(c.spec.Name).list())
 		p.checkContextReaders()

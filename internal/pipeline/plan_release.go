@@ -18,6 +18,7 @@ var gatedKeys = []struct {
 	setting, harmless string
 }{
 	{config.TableComplete, "complete", ""},
+	{config.StreamProtect, "protect", ""},
 	{config.RecordDecimal, config.RecordDecimal, "auto"},
 	{config.RecordDateOrder, config.RecordDateOrder, "auto"},
 	{config.RecordNulls, config.RecordNulls, ""},

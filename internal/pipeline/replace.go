@@ -28,6 +28,7 @@ func (s *Service) carryOut(ctx context.Context, c *change) ([]api.Leftover, erro
 
 func (s *Service) store(ctx context.Context, c *change) (err error) {
 	if c.action == api.PlanCreate {
+		s.forgetContracts(ctx, c.spec.Name)
 		return s.cluster.Store(ctx, c.next, "created")
 	}
 	next := *c.next

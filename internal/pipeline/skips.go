@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/pipeline/control"
 )
@@ -77,9 +78,22 @@ func (p *Pipeline) chooseParked(all parkedGroups, in api.ParkedAction) (chosen p
 	case len(chosen) == 0:
 		return nil, p.noParkedRow(all)
 	case in.Action == actionSkip:
-		return chosen, p.refuseWideSkip(chosen, in)
+		return chosen, cmp.Or(p.refuseSkipOfTable(chosen), p.refuseWideSkip(chosen, in))
 	}
 	return chosen, nil
+}
+
+// refuseSkipOfTable refuses to skip a change that waits for its table's shape. The next one would wait too.
+func (p *Pipeline) refuseSkipOfTable(chosen parkedGroups) error {
+	for _, g := range chosen {
+		for _, q := range g.queues {
+			if contracts.IsAboutTable(q.Code) {
+				return fault.New(fault.Conflict, "A step holds the whole table %s, and not one of its rows. %s", g.table,
+					contracts.Advice(q.Code, p.Spec.Name, g.table))
+			}
+		}
+	}
+	return nil
 }
 
 // noParkedRow returns the error for an action that matches none of the groups.

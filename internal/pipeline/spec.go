@@ -88,7 +88,8 @@ func define(spec api.PipelineSpec) (*definition, error) {
 		checkCount("routes", len(spec.Routes), 0, routesMax), checkSelection("tables", spec.Tables),
 		checkPatterns("exclude", spec.Exclude), each("paused", spec.Paused, checkPaused),
 		checkText("shard_column", spec.ShardColumn), checkVerify(spec.Verify), checkApproved(spec),
-		checkRetention(spec.Retention),
+		checkRetention(spec.Retention), checkCount("protect", len(spec.Protect), 0, routesMax),
+		each("protect", spec.Protect, checkProtected),
 	); err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
@@ -115,13 +116,7 @@ func (o observation) status() *api.PipelineStatus {
 
 // selection returns a test of whether the pipeline copies a table. Sinks remember tables that were removed.
 func selection(spec api.PipelineSpec) func(table string) bool {
-	patterns := slices.Clone(spec.Tables)
-	for _, step := range everyStep(spec) {
-		if table := step.sumTable(); table != "" {
-			patterns = append(patterns, literal(table))
-		}
-	}
-	included, excluded := matcher(patterns...), matcher(spec.Exclude...)
+	included, excluded := matcher(slices.Concat(spec.Tables, sumTables(spec))...), matcher(spec.Exclude...)
 	return func(table string) bool { return (len(spec.Tables) == 0 || included(table)) && !excluded(table) }
 }
 
@@ -315,6 +310,9 @@ func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 	if p.Code == connectors.CodeStepFails && p.Fix != "" { // a table that catches up needs no fix
 		p.Fix += o.functionAdvice(m)
 	}
+	if p.Kind == health.Failed && contracts.IsHold(p.Code) {
+		p.Fix = contracts.Advice(p.Code, o.Spec.Name, "TABLE")
+	}
 	p.Message = o.messageOf(m, p)
 	return o.wordingOf(m).rewriteProblem(api.PipelineProblem{
 		Severity: p.Severity, Code: string(p.Code), Action: string(p.Action), Part: m.Part, Table: p.Table,
@@ -379,7 +377,7 @@ func (o observation) idleSteps(tables []api.PipelineTable) (problems []api.Pipel
 func (o observation) deriveTableStates(status *api.PipelineStatus) {
 	causes, waiting := map[[2]string]string{}, map[[2]string]bool{}
 	for _, p := range status.Problems {
-		if p.Code == string(connectors.CodeStepFails) && p.Table != "" {
+		if contracts.WaitsForStep(connectors.Code(p.Code)) && p.Table != "" {
 			waiting[[2]string{p.Part, p.Table}] = true
 		}
 		isGap := p.Code == string(connectors.CodePositionLost) && p.Action == "" // each copy has its own state for it

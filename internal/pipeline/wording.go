@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/function/contracts"
 )
 
 // wording rewrites the messages of one member for the user of a pipeline's file. Connectors do not
@@ -188,7 +189,7 @@ func (w wording) placeKeys(text string) string {
 // quotesUser reports whether the messages with a code end with the words of the user's own function
 // or service.
 func quotesUser(code connectors.Code) bool {
-	return code == connectors.CodeStepFails || code == connectors.CodeRowsParked || code == connectors.CodeRowRejected
+	return contracts.WaitsForStep(code) || code == connectors.CodeRowsParked || code == connectors.CodeRowRejected
 }
 
 // rewriteProblem rewrites the message and the fix of a problem.

@@ -152,8 +152,10 @@ func (p *Policy) reads(table string) bool {
 	return isListed && !matchesAny(p.Exclude, table) && (isApproved || p.Approved == nil)
 }
 
-// SplitProtected returns the pattern of tables and the column of an entry of Policy.Protect.
+// SplitProtected returns the pattern of tables and the column of an entry of Policy.Protect. It leaves
+// out the path to a member.
 func SplitProtected(entry string) (tables, column string) {
+	entry, _, _ = strings.Cut(entry, "/")
 	at := strings.LastIndexByte(entry, '.')
 	return entry[:max(at, 0)], entry[at+1:]
 }

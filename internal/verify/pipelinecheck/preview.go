@@ -101,6 +101,7 @@ func (s *session) preview(ctx context.Context, in api.PreviewRequest) (*api.Pipe
 		if in.Until == "" {
 			shown.Messages = nil
 		}
+		hideProtected(&shown, pipeline.ProtectedColumns(s.pipeline.Spec, t.Table))
 		out.Tables, out.Remarks = append(out.Tables, shown), append(out.Remarks, remarks...)
 	}
 	slices.Sort(out.Remarks)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline/control"
 )
@@ -34,7 +35,7 @@ func (s *session) waitingTables(id tableID) (names []string) {
 		return nil
 	}
 	for _, problem := range status.Problems {
-		if code := connectors.Code(problem.Code); code == connectors.CodeStepFails || code == connectors.CodeRowsParked {
+		if code := connectors.Code(problem.Code); contracts.WaitsForStep(code) || code == connectors.CodeRowsParked {
 			names = append(names, problem.Table)
 		}
 	}

@@ -1,0 +1,86 @@
+package pipelinecheck
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/function/contracts"
+)
+
+// hideProtected replaces the protected values of a preview's source rows, in all its stages (I11).
+func hideProtected(t *api.PreviewedTable, watches []contracts.Watch) {
+	if len(watches) == 0 || len(t.Stages) == 0 {
+		return
+	}
+	var recent contracts.Recent
+	values := make([][][]byte, len(watches))
+	for _, row := range t.Stages[0].Rows {
+		for i := range watches {
+			values[i] = watches[i].ValuesOf(values[i], fieldsOf(row.Row).Get(watches[i].Column))
+			recent.Add(values[i])
+		}
+	}
+	isProtected := func(f *change.Field) bool {
+		for i := range watches {
+			if slices.ContainsFunc(values[i], func(value []byte) bool { return watches[i].IsIn(f, value) }) {
+				return true
+			}
+		}
+		return false
+	}
+	for _, stage := range t.Stages {
+		for i := range stage.Rows {
+			row := &stage.Rows[i]
+			row.Row, row.Reason = replaceFields(row.Row, isProtected), recent.Hide(row.Reason)
+		}
+	}
+	for i := range t.Messages {
+		m := &t.Messages[i]
+		for _, part := range []*[]byte{&m.Key, &m.Value} {
+			if *part != nil {
+				*part = []byte(recent.Hide(string(*part)))
+			}
+		}
+	}
+}
+
+func replaceFields(object json.RawMessage, isProtected func(*change.Field) bool) json.RawMessage {
+	row := fieldsOf(object)
+	if !slices.ContainsFunc(row, isProtected) {
+		return object
+	}
+	for _, f := range row {
+		if isProtected(f) {
+			f.Type, f.Value = change.Text, []byte(contracts.Placeholder)
+		}
+	}
+	return row.AppendJSON(nil)
+}
+
+// fieldsOf returns the members of a JSON object in their order.
+func fieldsOf(object json.RawMessage) (row change.Row) {
+	decoder := json.NewDecoder(bytes.NewReader(object))
+	if _, err := decoder.Token(); err != nil {
+		return nil
+	}
+	for decoder.More() {
+		var value json.RawMessage
+		token, err := decoder.Token()
+		if err != nil || decoder.Decode(&value) != nil {
+			break
+		}
+		name, _ := token.(string)
+		f := &change.Field{Name: name, Type: change.JSON, Value: value}
+		var text string
+		if string(value) == "null" {
+			f.Type = change.Null
+		} else if json.Unmarshal(value, &text) == nil {
+			f.Type, f.Value = change.Text, []byte(text)
+		}
+		row = append(row, f)
+	}
+	return row
+}
