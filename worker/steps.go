@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/gob"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -148,6 +149,9 @@ func (s *Steps) run(ctx context.Context, in *StepRequest) (out StepResponse, err
 	// The function may restart, and a program at an address may have changed by then.
 	if out.Outcomes, err = ApplyStep(transform.WithTraits(ctx, &x.traits), x.function, in.Messages); err != nil {
 		_ = x.function.Close() // err says more
+		if hasProtectedRows(&in.Run) {
+			err = errors.New("the function has crashed or hung; its output is left out, because of protect")
+		}
 		return out, err
 	}
 	out.Usage = x.meter.take()

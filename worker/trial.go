@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -87,6 +88,10 @@ func plainSink(ctx context.Context, raw map[string]string, records []kafka.Fetch
 	return s.Apply(ctx, records)
 }
 
+// hasProtectedRows reports whether a run may get protected values. It does not know which these are, so
+// it passes on nothing that the function prints (I11).
+func hasProtectedRows(run *api.NodeRun) bool { return run.Config[config.StreamProtect] != "" }
+
 // open starts what a run stands for.
 func (w *Worker) open(ctx context.Context, run *api.NodeRun, meter *runMeter) (pipe.Function, error) {
 	d := runner.Deps{
@@ -94,6 +99,9 @@ func (w *Worker) open(ctx context.Context, run *api.NodeRun, meter *runMeter) (p
 		Secrets: &config.Secrets{}, Functions: w.opts.Functions,
 	}
 	d.Secrets.Learn(run.Config)
+	if hasProtectedRows(run) {
+		d.Logger = slog.New(slog.DiscardHandler)
+	}
 	var version *clusterv1.FunctionVersion
 	if f := run.Function; f != nil {
 		version = &clusterv1.FunctionVersion{Version: f.Version, Digest: f.Digest, Settings: f.Settings}

@@ -51,6 +51,7 @@ var rowEffects = configdef.RowEffects{
 	Stay: []string{
 		MappingCost, TLS, TLSCA, TLSCert, TLSKey, StartTimeout, BatchTimeout, BatchMax, Crashes, InstancesMin,
 		InstancesMax, DrainTarget, IdleTimeout, MemoryMax, CPUMax, FilesMax, ProcessesMax, User, Renames, Runtime,
+		Columns,
 	},
 }
 

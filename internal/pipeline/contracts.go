@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/function/contracts"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // Workers check and store the contracts of steps. This file gives them the parts of the definition that
@@ -132,6 +133,19 @@ func (s Step) mappingNeeds() (_ contracts.Needs, ok bool) {
 		return contracts.Needs{}, false
 	}
 	return contracts.OfMapping(s.Mapping, len(s.Tables) > 0, m.OnRows()), true
+}
+
+// withoutLastingHolds leaves out the tables that wait for a contract in a source which the next pipeline
+// keeps. Their changes pass the next steps, so they must not block the edit that corrects these.
+func (o observation) withoutLastingHolds(next *Pipeline) observation {
+	o.reports = maps.Clone(o.reports)
+	for _, m := range next.With(api.RoleSource) {
+		report := o.reports[m.Name]
+		isHold := func(p health.Problem) bool { return contracts.IsHold(p.Code) }
+		report.Problems = slices.DeleteFunc(slices.Clone(report.Problems), isHold)
+		o.reports[m.Name] = report
+	}
+	return o
 }
 
 // Accept lets a table pass with the issues for which steps hold it now. A later change holds it again.

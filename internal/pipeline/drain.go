@@ -75,7 +75,8 @@ func (s *Service) refuseHeld(ctx context.Context, c *change) error {
 		if err != nil {
 			return err
 		}
-		if drops || parked.HoldsChanges(notes, sink.inputs()) || s.observe(c.old).holdsChanges(names, c.broken) {
+		o := s.observe(c.old).withoutLastingHolds(c.next)
+		if drops || parked.HoldsChanges(notes, sink.inputs()) || o.holdsChanges(names, c.broken) {
 			return refuseBacklog(c, target)
 		}
 	}

@@ -158,9 +158,11 @@ func TestChangeOfReleasedPipelines(t *testing.T) {
 		}
 		var upgraded Pipeline
 		upgraded.Members, _ = c.withOldRows(old.Members)
+		upgraded.Members, _ = c.withContracts(upgraded.Members, c.next.Members[0].Config[config.ParkSecret])
 		for _, m := range c.next.Members {
 			if !old.Heals {
 				delete(m.Config, config.ParkSecret)
+				delete(upgraded.member(m.Name).Config, config.ParkSecret)
 			}
 			if !maps.Equal(m.Config, upgraded.member(m.Name).Config) {
 				t.Errorf("got  %q\nwant %q", m.Config, old.member(m.Name).Config)

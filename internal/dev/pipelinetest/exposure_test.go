@@ -85,9 +85,15 @@ func TestRenamedFieldStaysMasked(t *testing.T) {
 	const both = `mapping: 'row.change("email", "***").change("contact", "***")'`
 	apply("contact: text", both)
 	drop("3.csv", "id,city\n3,Bonn\n")
-	n.awaitStatus("p", "leads.city", "function.renames.accepted")
-	apply("contact: text", both+", config: {function.renames.accepted: leads.city}")
-	target.expect(t, rowsAndLeaks, "3 0")
+	n.awaitStatus("p", "has column city in place of", "millrace pipeline accept")
+	output(t, n.pipeline("accept", "p", "leads"))
+	n.wait("p")
+	drop("4.csv", "id,contact,zip\n4,cy@example.com,53111\n") // it has the address under one of its names
+	n.wait("p")
+	drop("5.csv", "id,town\n5,Ulm\n")
+	n.awaitStatus("p", "has column town in place of")
+	apply("contact: text", both+", config: {function.renames.accepted: leads.town}")
+	target.expect(t, rowsAndLeaks, "5 0")
 }
 
 // The plan samples only the newest delivery, which has the other name of a masked field.

@@ -94,10 +94,6 @@ func runStepsEqualSQL(t *testing.T, mysql bool) {
 	u.writes("ALTER TABLE customers ADD a text", "INSERT INTO customers VALUES (98, 'x', 'y')")
 	u.runs("pipeline wait shop --timeout 3m")
 	u.writes("ALTER TABLE customers RENAME COLUMN a TO b", "INSERT INTO customers VALUES (99, 'x', 'z')")
-	u.isRefused("pipeline wait shop --timeout 3m", "add customers.b to function.renames.accepted")
-	via(t.Context(), t, u.node, "function", "deploy", "stateless", "--command", handlers+" stateless",
-		"--accept-rename", "customers.b")
-	u.runs("pipeline resume shop")
 	u.runs("pipeline wait shop --timeout 3m")
 	u.reads(target, "SELECT GROUP_CONCAT(b ORDER BY id) FROM customers", "y,z")
 }

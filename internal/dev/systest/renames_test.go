@@ -9,12 +9,12 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
-// A rename that would defeat a mask stops the step until the step covers the new name. Other renames flow.
+// A rename that would defeat a mask holds its table until the step covers the new name. Other renames flow.
 func TestRenamesDoNotDefeatMasks(t *testing.T) {
 	t.Parallel()
 	const (
 		renameColumn = "ALTER TABLE u RENAME COLUMN v TO w"
-		columnCause  = ".u has column w in place of v"
+		columnCause  = "has column w in place of v"
 	)
 	for name, x := range map[string]struct {
 		postgres                            bool
@@ -23,12 +23,12 @@ func TestRenamesDoNotDefeatMasks(t *testing.T) {
 		"conditional mask": {
 			false, `{mapping: 'row.id > 1 ? row.change("v", "*") : row'}`, renameColumn, columnCause, "u", "w",
 		},
-		"computed name in a later step": { // as with a function, only the probes show the mask
+		"computed name in a later step": { // the step may use any column
 			true, `{mapping: row}, {mapping: '{"value": value.rows(r, r.change("v" + "", "*"))}'}`,
 			renameColumn, columnCause, "u", "w",
 		},
 		"table": {
-			false, `{mapping: 'row.change("v", "*")', tables: [u]}`, "RENAME TABLE u TO x", ".x was renamed from", "x", "v",
+			false, `{mapping: 'row.change("v", "*")', tables: [u]}`, "RENAME TABLE u TO x", ".x: the table was renamed from", "x", "v",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,7 +59,7 @@ func TestRenamesDoNotDefeatMasks(t *testing.T) {
 			u.finds("u", "*,*")
 
 			u.writes(x.rename, "INSERT INTO "+x.table+" VALUES (4, 'secret', 'c')")
-			u.isRefused("pipeline wait shop --timeout 3m", x.cause, "cover the new name")
+			u.isRefused("pipeline wait shop --timeout 3m", x.cause)
 			u.runs("pipeline resume shop")
 			u.isRefused("pipeline wait shop --timeout 3m", x.cause)
 			u.reads(target, "SELECT GROUP_CONCAT(v, b ORDER BY id) FROM u", "*a,*b")

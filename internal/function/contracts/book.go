@@ -8,7 +8,7 @@ import (
 type Book struct {
 	host      string
 	contracts map[Key]*Contract
-	// byTable also has the contracts of former steps. described lists all that have columns.
+	// byTable also has the contracts of former steps. described has those that can have a twin.
 	byTable   map[string][]*Contract
 	described map[Key]*Contract
 	accepted  map[Key][]Issue
@@ -25,14 +25,14 @@ func NewBook(host string) *Book {
 
 func (b *Book) add(c *Contract) {
 	b.contracts[c.Key], b.byTable[c.Table] = c, append(b.byTable[c.Table], c)
-	if len(c.Columns) > 0 {
+	if len(c.Columns) > 0 || c.isHeldAsWhole() {
 		b.described[c.Key] = c
 	}
 }
 
 func (b *Book) touch(c *Contract) {
 	b.unsaved[c.Key] = c
-	if len(c.Columns) > 0 {
+	if len(c.Columns) > 0 || c.isHeldAsWhole() {
 		b.described[c.Key] = c
 	}
 }

@@ -36,6 +36,10 @@ func (b *Book) Check(step *Step, s Sighting) Verdict {
 	if len(v.Issues) > 0 || slices.ContainsFunc(c.Pending, func(i Issue) bool { return i.Fault != Exposed }) {
 		b.setPending(c, v.Issues)
 	}
+	if latest := slices.Sorted(maps.Keys(s.Shape)); len(latest) > 0 && !slices.Equal(latest, c.Latest) {
+		c.Latest = latest
+		b.touch(c)
+	}
 	if gets && len(v.Issues) == 0 && c.admit(&step.Needs, s.Shape) {
 		b.touch(c)
 	}

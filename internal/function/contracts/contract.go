@@ -12,6 +12,8 @@ type Contract struct {
 	Upstream string `json:"upstream,omitempty"`
 	// Columns has all columns of the shapes that have passed. It is empty if the table bypasses the step.
 	Columns map[string]Column `json:"columns,omitempty"`
+	// Latest has the sorted columns of the last shape, even if that has not passed.
+	Latest []string `json:"latest,omitempty"`
 	// Changes are the columns that a function has changed or removed. Opaque means that it may use
 	// any column, because it drops rows or gets raw records.
 	Changes []string `json:"changes,omitempty"`
@@ -61,6 +63,18 @@ func (c *Contract) uses(n *Needs, column string) bool {
 // isKnownToUse is uses without the assumption that the step uses all columns.
 func (c *Contract) isKnownToUse(n *Needs, column string) bool {
 	return n.names(column) || slices.Contains(c.Changes, column)
+}
+
+// mayHold reports whether a column is part of the contract, or may have the values of one that is.
+func (c *Contract) mayHold(n *Needs, column string) bool {
+	_, hasPassed := c.Columns[column]
+	isSuspect := !hasPassed && slices.ContainsFunc(c.Pending, func(i Issue) bool { return i.Fault != Exposed })
+	return n.Projects || c.uses(n, column) || isSuspect && len(c.Columns) > 0
+}
+
+// isHeldAsWhole reports whether the table waits because it bypasses the step.
+func (c *Contract) isHeldAsWhole() bool {
+	return !c.Retired && slices.ContainsFunc(c.Pending, func(i Issue) bool { return i.Fault == Twin || i.Fault == Bypasses })
 }
 
 // predates reports whether a shape is from the time before a column was added.

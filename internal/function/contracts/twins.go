@@ -55,18 +55,20 @@ func isCoveredElsewhere(step *Step, s Sighting, columns []string) bool {
 func (b *Book) findOriginal(step *Step, s Sighting) (original string, isFound bool) {
 	knowsTables := false
 	for _, c := range b.described {
-		if !isBypassed(step, Table{c.Table, c.Topic}, s.Table) {
+		isCopy := c.Step == step.ID && c.Table != s.Name && c.isHeldAsWhole() && !step.Gets(s.Table)
+		if !isCopy && !isBypassed(step, Table{c.Table, c.Topic}, s.Table) {
 			continue
 		}
-		knowsTables = true
+		knowsTables = knowsTables || !isCopy
 		if own := b.contracts[Key{b.host, step.ID, c.Table}]; own != nil && len(own.Columns) > 0 && own != c {
 			continue
 		}
-		if c.isTwin(&step.Needs, s.Shape) && (original == "" || c.Table < original) {
+		isTwin := c.isTwin(&step.Needs, s.Shape, c.Latest) || c.isTwin(&step.Needs, s.Shape, slices.Collect(maps.Keys(c.Columns)))
+		if isTwin && (original == "" || c.Table < original) {
 			original = c.Table
 		}
 	}
-	if !knowsTables && !step.Gets(s.Table) {
+	if original == "" && !knowsTables && !step.Gets(s.Table) {
 		return "", slices.ContainsFunc(step.Masks, s.Shape.has)
 	}
 	return original, original != ""
@@ -85,11 +87,12 @@ func (b *Book) usedColumns(step *Step, table string, shape Shape) []string {
 // otherColumnsMin is the number of further columns that make a twin of a table without the step's columns.
 const otherColumnsMin = 3
 
-// isTwin reports whether a shape could be a copy, a part or a later version of the contract's table.
-func (c *Contract) isTwin(n *Needs, shape Shape) bool {
+// isTwin reports whether a shape could be a copy, a part or a later version of the contract's table,
+// when that has had some columns.
+func (c *Contract) isTwin(n *Needs, shape Shape, columns []string) bool {
 	shared, sharedUsed, used := 0, 0, 0
-	for name := range c.Columns {
-		isUsed := c.uses(n, name) || n.Projects
+	for _, name := range columns {
+		isUsed := c.mayHold(n, name)
 		if isUsed {
 			used++
 		}
@@ -101,10 +104,11 @@ func (c *Contract) isTwin(n *Needs, shape Shape) bool {
 		}
 	}
 	if sharedUsed == 0 { // the copy may have renamed them
-		others := len(c.Columns) - used
-		return used > 0 && shared == others && others >= otherColumnsMin && len(shape) > shared
+		others := len(columns) - used
+		isRenamed := used > 0 && shared == others && others >= otherColumnsMin && len(shape) > shared
+		return isRenamed || c.isHeldAsWhole() && shared == len(shape) && shared == len(columns)
 	}
-	isPart := shared == len(shape) && (shared > 1 || used < len(c.Columns))
-	union := len(shape) + len(c.Columns) - shared
-	return isPart || shared == len(c.Columns) || 5*shared >= 3*union
+	isPart := shared == len(shape) && (shared > 1 || used < len(columns))
+	union := len(shape) + len(columns) - shared
+	return isPart || shared == len(columns) || 5*shared >= 3*union
 }

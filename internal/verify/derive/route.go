@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/verify/contract"
@@ -57,6 +58,8 @@ type Engine struct {
 	Preview bool
 	// KeysOnly means that only the first rows of a table are read to learn about its results.
 	KeysOnly bool
+	// Protects means that the rows have protected values, which a function could print (I11).
+	Protects bool
 
 	started map[string]started
 	// paced is the time at which RowsPerSecond allows the next read.
@@ -72,6 +75,10 @@ type started struct {
 
 // start returns a step's function. Routes share it, and a failed start is not repeated.
 func (e *Engine) start(ctx context.Context, keys map[string]string) (Function, error) {
+	if e.Protects {
+		keys = maps.Clone(keys)
+		keys[config.StreamProtect] = "true"
+	}
 	id := fmt.Sprintf("%q", keys)
 	s, ok := e.started[id]
 	if !ok {

@@ -69,7 +69,7 @@ func (s *Service) Preview(ctx context.Context, in api.PreviewRequest) (out *api.
 // openSources returns the session of a preview.
 func (c *Cluster) openSources(ctx context.Context, p *pipeline.Pipeline) *session {
 	s := &session{pipeline: p, ends: map[string]*end{}, engine: c.Steps}
-	s.engine.Preview = true
+	s.engine.Preview, s.engine.Protects = true, len(p.Spec.Protect) > 0
 	for _, m := range p.With(api.RoleSource) {
 		e := &end{Member: m}
 		s.ends[m.Name], e.err = e, e.connect(ctx)

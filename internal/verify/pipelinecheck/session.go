@@ -94,6 +94,7 @@ func (c *Cluster) open(ctx context.Context, p *pipeline.Pipeline) *session {
 		s.supervisor, _ = c.Supervisor(ctx, p.Spec.Name) // a draft has none
 	}
 	s.step, s.engine = func(func() string) {}, c.Steps
+	s.engine.Protects = len(p.Spec.Protect) > 0
 	s.engine.Runtime = &derive.SharedRuntime{Runtime: c.Steps.Runtime}
 	for _, m := range slices.Concat(p.With(api.RoleSource), p.With(api.RoleTarget)) {
 		e := &end{Member: m}
