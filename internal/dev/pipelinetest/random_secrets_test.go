@@ -20,6 +20,8 @@ type secretRun struct {
 	// The present names in the source, and the types of its columns.
 	table, email, note string
 	isBoolean          bool
+	// further declares the added columns.
+	further string
 	// The draws that define the pipeline. edits counts its harmless changes.
 	byFunction, protects, joins bool
 	edits, rows, added          int
@@ -33,7 +35,7 @@ type secretEvent struct {
 }
 
 var secretEvents = []secretEvent{
-	{"added column", false, func(r *secretRun) { r.added++; r.alter(fmt.Sprintf("ADD c%d int", r.added)) }},
+	{"added column", false, (*secretRun).addColumn},
 	{"renamed note", false, func(r *secretRun) { r.alter("RENAME COLUMN " + r.note + " TO " + r.note + "x"); r.note += "x" }},
 	{"wider type", false, func(r *secretRun) { r.retype(r.email, "varchar(200)") }},
 	{"edit", false, func(r *secretRun) { r.edits++; r.applySteps() }},
@@ -167,6 +169,13 @@ func (r *secretRun) insert() {
 
 func (r *secretRun) alter(change string) { r.write("ALTER TABLE " + r.table + " " + change) }
 
+func (r *secretRun) addColumn() {
+	r.added++
+	column := fmt.Sprintf("c%d int", r.added)
+	r.further += ", " + column
+	r.alter("ADD " + column)
+}
+
 func (r *secretRun) retype(column, to string) {
 	if r.source.isPostgres() {
 		r.alter("ALTER " + column + " TYPE " + to)
@@ -208,13 +217,14 @@ func (r *secretRun) rebuild(isRestore bool) {
 	if r.isBoolean {
 		kind = map[bool]string{true: "boolean", false: "varchar(5)"}[r.source.isPostgres()]
 	}
-	create := fmt.Sprintf("CREATE TABLE %%s (id int PRIMARY KEY, %s varchar(80), %s varchar(80), deleted %s)",
-		mail, r.note, kind)
+	create := fmt.Sprintf("CREATE TABLE %%s (id int PRIMARY KEY, %s varchar(80), %s varchar(80), deleted %s%s)",
+		mail, r.note, kind, r.further)
 	if isRestore {
 		r.write("DROP TABLE "+r.table, fmt.Sprintf(create, r.table))
 	} else {
 		r.write(fmt.Sprintf(create, helper),
-			fmt.Sprintf("INSERT INTO %s SELECT id, %s, %s, deleted FROM %s", helper, r.email, r.note, r.table),
+			fmt.Sprintf("INSERT INTO %s (id, %s, %s, deleted) SELECT id, %s, %[3]s, deleted FROM %[5]s",
+				helper, mail, r.note, r.email, r.table),
 			"DROP TABLE "+r.table, "ALTER TABLE "+helper+" RENAME TO "+r.table)
 	}
 	r.email = mail

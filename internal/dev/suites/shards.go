@@ -278,6 +278,10 @@ var pipelineShards = []suite{
 		},
 	},
 	{
+		name: "contracts", subject: "masks, filters and protected columns under schema changes",
+		tests: selection{pipelinetest: "TestRandomSecrets TestContractsBehindTheSource TestContractsOfDocuments"},
+	},
+	{
 		name: "repairs", subject: "the cost of repairs in large tables",
 		tests: selection{pipelinetest: "TestRepairMovesLittle"},
 	},

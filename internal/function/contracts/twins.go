@@ -103,12 +103,14 @@ func (c *Contract) isTwin(n *Needs, shape Shape, columns []string) bool {
 			sharedUsed++
 		}
 	}
-	if sharedUsed == 0 { // the copy may have renamed them
-		others := len(columns) - used
-		isRenamed := used > 0 && shared == others && others >= otherColumnsMin && len(shape) > shared
-		return isRenamed || c.isHeldAsWhole() && shared == len(shape) && shared == len(columns)
+	isMostOf := func(count int) bool { return 4*shared >= 3*count }
+	switch others := len(columns) - used; {
+	case c.isHeldAsWhole(): // the step does not know which of its columns matter
+		return isMostOf(max(len(shape), len(columns)))
+	case sharedUsed == 0: // the copy may have renamed them
+		return used > 0 && shared == others && others >= otherColumnsMin && len(shape) > shared
+	case others == 0 && shared == 1 && len(columns) > 1: // nearly all tables have an id
+		return false
 	}
-	isPart := shared == len(shape) && (shared > 1 || used < len(columns))
-	union := len(shape) + len(columns) - shared
-	return isPart || shared == len(columns) || 5*shared >= 3*union
+	return isMostOf(min(len(shape), len(columns)))
 }
