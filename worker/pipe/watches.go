@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
@@ -46,14 +47,14 @@ func (k *checkpoint) checkValues(ctx context.Context, in []kafka.Fetched, out []
 	}
 	k.book.mu.Lock()
 	defer k.book.mu.Unlock()
-	finder, issues := exposureFinder{book: k.book}, map[string]map[*checkedStep]contracts.Issue{}
+	finder, hasIssue := exposureFinder{book: k.book}, map[string]bool{}
 	for i := range in {
 		watches, table := k.watchesOf(&in[i])
 		if o := &out[i]; watches == nil || o.Action != Keep && o.Action != Replace {
 			continue
 		}
-		if _, isListed := issues[string(table)]; !isListed {
-			issues[string(table)] = map[*checkedStep]contracts.Issue{}
+		if _, isListed := hasIssue[string(table)]; !isListed {
+			hasIssue[string(table)] = false
 		}
 		found, err := finder.findUnaccepted(ctx, &in[i], &out[i], watches)
 		if err != nil {
@@ -62,8 +63,8 @@ func (k *checkpoint) checkValues(ctx context.Context, in []kafka.Fetched, out []
 		if found == nil {
 			continue
 		}
-		if len(issues[string(table)]) == 0 { // the status shows the first row
-			issues[string(table)][found.step] = found.Issue
+		if !hasIssue[string(table)] { // the status shows the first row
+			hasIssue[string(table)] = true
 			k.book.NoteValues(found.step.ID, string(table), found.Issue)
 		}
 		held := holdOutcome(found.step, string(table), found.Issue)
@@ -75,8 +76,8 @@ func (k *checkpoint) checkValues(ctx context.Context, in []kafka.Fetched, out []
 		}
 		out[i] = *held
 	}
-	for table, found := range issues {
-		for i := 0; i < len(k.watches[table]) && len(found) == 0; i++ {
+	for table, waits := range hasIssue {
+		for i := 0; i < len(k.watches[table]) && !waits; i++ {
 			k.book.NoteValues(k.watches[table][i].step.ID, table)
 		}
 	}
@@ -96,6 +97,11 @@ func (k *checkpoint) collectValues(in []kafka.Fetched, visit func([][]byte)) {
 		if watches == nil {
 			continue
 		}
+		var isComplete bool
+		if values, isComplete = draftValues(values[:0], in[i].Draft, watches); isComplete {
+			visit(values)
+			continue
+		}
 		decoded, _ := k.book.codec.Decode(&in[i]) // the step reports the error
 		values = values[:0]
 		for n := range decoded.Changes {
@@ -108,6 +114,25 @@ func (k *checkpoint) collectValues(in []kafka.Fetched, visit func([][]byte)) {
 	}
 }
 
+// draftValues appends the watched values of all rows in a draft, which may be nil. It reports false if
+// the message must be decoded.
+func draftValues(values [][]byte, draft kafka.Draft, watches []stepWatch) ([][]byte, bool) {
+	rows, ok := convert.ViewOf(draft)
+	if !ok {
+		return values, false
+	}
+	return rowValues(values, rows, 0, rows.Len(), watches)
+}
+
+func rowValues(values [][]byte, rows convert.DraftView, from, to int, watches []stepWatch) (_ [][]byte, ok bool) {
+	for w := range watches {
+		if values, ok = watches[w].DraftValues(values, rows, from, to); !ok {
+			return values, false
+		}
+	}
+	return values, true
+}
+
 // appendWatched appends the new and the old values of a column.
 func appendWatched(values [][]byte, w *contracts.Watch, c *change.Change) [][]byte {
 	now, before := c.Row.Get(w.Column), c.Before.Get(w.Column)
@@ -116,124 +141,4 @@ func appendWatched(values [][]byte, w *contracts.Watch, c *change.Change) [][]by
 		values = w.ValuesOf(values, before)
 	}
 	return values
-}
-
-// exposure is a watched value in a result.
-type exposure struct {
-	contracts.Issue
-	step *checkedStep
-	// row is the key of the value's row.
-	row string
-}
-
-// exposureFinder searches the results of one message at a time. It needs the book's mutex.
-type exposureFinder struct {
-	book *contractBook
-	// The slices are reused memory.
-	values  [][]byte
-	results []*change.Change
-}
-
-// findUnaccepted returns nil if an outcome may pass.
-func (f *exposureFinder) findUnaccepted(ctx context.Context, m *kafka.Fetched, o *Outcome, watches []stepWatch,
-) (*exposure, error) {
-	found, err := f.find(m, o, watches)
-	if found == nil || err != nil {
-		return nil, err
-	}
-	if hasRead, err := f.book.reread(ctx); !hasRead {
-		return found, err
-	}
-	return f.find(m, o, watches)
-}
-
-func (f *exposureFinder) find(m *kafka.Fetched, o *Outcome, watches []stepWatch) (*exposure, error) {
-	codec := f.book.codec
-	defer codec.Recycle()
-	given, err := codec.Decode(m)
-	if err != nil {
-		return nil, err
-	}
-	made := o.Records
-	if o.Action == Keep {
-		made = Made(m, o)
-	}
-	// texts are the parts of the results that are no columns.
-	var texts [][]byte
-	f.results = f.results[:0]
-	for i := range made {
-		x := &made[i]
-		decoded, err := codec.Decode(&kafka.Fetched{Topic: m.Topic, Value: x.Value, Draft: x.Draft, Headers: x.Headers})
-		for n := range decoded.Changes {
-			f.results = append(f.results, &decoded.Changes[n])
-		}
-		if err != nil {
-			texts = append(texts, x.Value)
-		}
-		texts = appendUserTexts(texts, x)
-	}
-	for i := range given.Changes {
-		results := f.resultsOf(given.Changes, i)
-		for w := range watches {
-			if found := f.findInRow(m, &given.Changes[i], &watches[w], results, texts); found != nil {
-				return found, nil
-			}
-		}
-	}
-	return nil, nil
-}
-
-// appendUserTexts appends a message's key, and the headers that can have a user's data.
-func appendUserTexts(texts [][]byte, m *kafka.Message) [][]byte {
-	if m.Key != nil {
-		texts = append(texts, m.Key)
-	}
-	for _, h := range m.Headers {
-		isOwn := h.Key == tableevent.StreamHeader || h.Key != tableevent.ContextHeader && slices.Contains(originHeaders, h.Key)
-		if !isOwn {
-			texts = append(texts, h.Value)
-		}
-	}
-	return texts
-}
-
-// resultsOf returns the results that may come from a message's row. Steps keep the order of rows.
-func (f *exposureFinder) resultsOf(given []change.Change, i int) []*change.Change {
-	if len(given) == len(f.results) && len(given) > 2 { // two changes can be the halves of an update
-		return f.results[i : i+1]
-	}
-	return f.results
-}
-
-func (f *exposureFinder) findInRow(m *kafka.Fetched, c *change.Change, w *stepWatch, results []*change.Change,
-	texts [][]byte,
-) *exposure {
-	var found *exposure
-	// reports notes the first place that no user has accepted.
-	reports := func(place string) bool {
-		issue := w.IssueIn(place, w.step.Protects)
-		if f.book.IsAccepted(w.step.ID, tableOf(m), issue) {
-			return false
-		}
-		found = &exposure{issue, w.step, c.Row.KeyLabel(c.Key)}
-		return true
-	}
-	f.values = appendWatched(f.values[:0], &w.Watch, c)
-	for _, value := range f.values {
-		for _, result := range results {
-			for _, row := range [...]change.Row{result.Row, result.Before} {
-				for _, field := range row {
-					if w.IsIn(field, value) && reports(field.Name) {
-						return found
-					}
-				}
-			}
-		}
-		for _, text := range texts {
-			if contracts.IsInText(text, value) && reports(contracts.InHeaders) {
-				return found
-			}
-		}
-	}
-	return nil
 }

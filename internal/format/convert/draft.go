@@ -100,6 +100,26 @@ func (m *canalRows) Size() int { return m.size }
 // Rows implements kafka.Draft.
 func (m *canalRows) Rows() int { return len(m.rows) }
 
+// DraftView shows the rows of a draft without decoding them. They must not be changed.
+type DraftView struct{ m *canalRows }
+
+// ViewOf reports false unless a draft, which may be nil, has rows.
+func ViewOf(draft kafka.Draft) (DraftView, bool) {
+	m, ok := draft.(*canalRows)
+	return DraftView{m}, ok
+}
+
+// Columns returns the columns of all rows.
+func (v DraftView) Columns() []record.Column { return v.m.table.Columns }
+
+// Len returns the number of rows.
+func (v DraftView) Len() int { return len(v.m.rows) }
+
+// Images returns a row and its old values, which are nil except in an update.
+func (v DraftView) Images(i int) [2]record.Row {
+	return [2]record.Row{v.m.rows[i].row, v.m.rows[i].before}
+}
+
 // draft appends the records of a message's draft, as canalKnown would for its bytes. It reports false
 // for an unknown shape or an odd value, which only the bytes can settle.
 func (d *Decoder) draft(dst []record.Record, r record.Record, message *kafka.Fetched) ([]record.Record, bool) {

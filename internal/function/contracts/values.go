@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/millrace/millrace/internal/format/change"
 )
@@ -44,10 +45,8 @@ func (w *Watch) ValuesOf(values [][]byte, f *change.Field) [][]byte {
 // isTelling is false for the values that masks commonly write, and that a source can have as well:
 // an empty text, asterisks, zero and false.
 func isTelling(value []byte) bool {
-	isSignificant := func(r rune) bool {
-		return r != '0' && (r > unicode.MaxASCII || unicode.IsLetter(r) || unicode.IsDigit(r))
-	}
-	return bytes.ContainsFunc(value, isSignificant) && string(value) != "false"
+	isSignificant := func(c byte) bool { return c >= utf8.RuneSelf || '1' <= c && c <= '9' || unicode.IsLetter(rune(c)) }
+	return slices.ContainsFunc(value, isSignificant) && string(value) != "false"
 }
 
 func hasMember(document []byte, names []string) bool {
@@ -120,7 +119,7 @@ func IsInText(text, value []byte) bool {
 
 // isInDocument reports whether a text is JSON or a PostgreSQL array, and has a value as a member.
 func isInDocument(document, value []byte) bool {
-	if len(document) <= len(value) || document[0] != '{' && document[0] != '[' && document[0] != '"' {
+	if len(document) <= len(value) || !isDocumentStart(document[0]) {
 		return false
 	}
 	if hasToken(document, value) {
@@ -129,6 +128,8 @@ func isInDocument(document, value []byte) bool {
 	var decoded any
 	return bytes.IndexByte(document, '\\') >= 0 && json.Unmarshal(document, &decoded) == nil && hasText(decoded, value)
 }
+
+func isDocumentStart(c byte) bool { return c == '{' || c == '[' || c == '"' }
 
 // hasToken reports whether a value stands between quotes or separators.
 func hasToken(document, value []byte) bool {
