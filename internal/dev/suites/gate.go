@@ -38,6 +38,7 @@ var gate = []suite{
 				TestFilteredCopiesOfDeliveriesAsk TestCopiesBehindFunctionsAndSumsAsk
 				TestTablesHaveOneOwner/postgres TestCutoverClosesTheTarget/postgres TestRestoredCluster
 				TestRenamedFieldStaysMasked TestMaskOutlastsRenamedDelivery TestReplay
+				TestProtect TestHeldTablesContinue TestFunctionContracts
 				TestRecipeValidate/mariadb TestRecipeNotify/mariadb TestRecipeAudit/mariadb TestRecipePublish/postgres
 				TestStoredByVersion5 TestControlStoredByVersion5 TestOrdersStoredByVersion5`,
 			"connectors/mysqlcdc":       "TestRefusals TestCompressedTransaction",
