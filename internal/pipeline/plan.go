@@ -203,7 +203,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		s.checkHeldBack(ctx, p)
 		s.checkTransactions(ctx, p)
 		p.checkPastRows()
-		p.checkExcludedCase()
+		s.checkExcludedTables(ctx, p)
 		p.checkHostAliases(ctx)
 		p.checkApplications(ctx)
 		p.checkAnswers(ctx)
@@ -458,21 +458,6 @@ func (p *planner) stepSeverity() string {
 		return api.SeverityWarning
 	}
 	return api.SeverityError
-}
-
-// checkExcludedCase reports tables that are copied only because a pattern of exclude has another case.
-func (p *planner) checkExcludedCase() {
-	for _, pattern := range p.spec.Exclude {
-		matches := matcher(strings.ToLower(pattern))
-		for _, t := range p.out.Tables {
-			if matches(strings.ToLower(t.Table)) {
-				p.add(api.SeverityWarning, "exclude", connectors.Finding{
-					Code:  connectors.CodeNoMatch,
-					Table: t.Table, Message: fmt.Sprintf("%s is copied, because %q differs in case.", t.Table, pattern),
-				})
-			}
-		}
-	}
 }
 
 // checkHostAliases finds a target that is the source's database under another address.
