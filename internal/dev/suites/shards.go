@@ -159,7 +159,8 @@ var connectorShards = []suite{
 		name: "console", subject: "the console in a browser",
 		tests: selection{systest: `
 			TestConsole TestConsoleStatusLogic TestConsolePipelineActions TestConsoleFiles TestConsoleTargets
-			TestConsolePipeline TestConsolePipelineLife TestConsoleAtScale TestSkipWithDeadLetter`},
+			TestConsolePipeline TestConsolePipelineLife TestConsolePipelineHolds TestConsoleAtScale
+			TestSkipWithDeadLetter`},
 	},
 	{
 		name: "connect-plugins", subject: "Kafka Connect's plugins, and connectors in other programs",

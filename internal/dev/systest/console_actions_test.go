@@ -36,3 +36,9 @@ func TestConsolePipelineActions(t *testing.T) {
 	env := []string{"ADMIN=any:one", "FUNCTION=" + function, "CLICKHOUSE=" + url}
 	browsePipeline(t, &fleet.Fleet{}, env, "test/pipeline-actions.js")
 }
+
+// The console protects a column, and accepts the tables that steps hold.
+func TestConsolePipelineHolds(t *testing.T) {
+	t.Parallel()
+	browsePipeline(t, &fleet.Fleet{}, []string{"ADMIN=any:one"}, "test/pipeline-holds.js")
+}

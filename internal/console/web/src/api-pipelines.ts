@@ -44,6 +44,7 @@ export interface PipelineSpec {
   exclude?: string[]
   paused?: string[]
   steps?: StepSpec[]
+  protect?: string[]
   targets: TargetSpec[]
 }
 

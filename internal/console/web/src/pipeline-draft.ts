@@ -10,6 +10,7 @@ import type {
   Systems,
   TargetSpec,
 } from './api-pipelines.ts'
+import { literal, matcher } from './patterns.ts'
 import {
   emptyAddress,
   formatAddress,
@@ -213,11 +214,37 @@ export function specOf(draft: Draft): PipelineSpec {
   }
 }
 
-/** withoutSteps returns a spec whose steps end after the first ones of the pipeline, or of one target. */
+export const protectionOf = (table: string, column: string): string => `${literal(table)}.${column}`
+
+/** withProtection protects a column. It adds a mask as the first step, unless a mapping seems to hide the column. */
+export function withProtection(draft: Draft, table: string, column: string): Draft {
+  const calls = ['change', 'without'].flatMap((call) => [`.${call}("${column}"`, `.${call}('${column}'`])
+  const isMasked = draft.steps
+    .map(stepSpecOf)
+    .some((step) => matcher(step.tables ?? ['*'])(table) && calls.some((call) => step.mapping?.includes(call)))
+  const mask: Step = { action: 'mask', column, spec: { tables: [literal(table)] } }
+  return {
+    ...draft,
+    spec: { ...draft.spec, protect: [...(draft.spec.protect ?? []), protectionOf(table, column)] },
+    steps: isMasked ? draft.steps : [mask, ...draft.steps],
+  }
+}
+
+/** withoutProtection removes an entry of protect. Its mask stays. */
+export function withoutProtection(draft: Draft, entry: string): Draft {
+  const protect = draft.spec.protect?.filter((other) => other !== entry)
+  return { ...draft, spec: { ...draft.spec, protect: protect?.length ? protect : undefined } }
+}
+
+/**
+ * withoutSteps returns a spec whose steps end after the first ones of the pipeline, or of one target. A spec without
+ * steps loses protect too, which the plan refuses without its masks.
+ */
 export function withoutSteps(spec: PipelineSpec, keep = 0, target?: number): PipelineSpec {
   return {
     ...spec,
     steps: target === undefined ? spec.steps?.slice(0, keep) : spec.steps,
+    protect: target === undefined && keep === 0 ? undefined : spec.protect,
     targets: spec.targets.map((t, i) => ({ ...t, steps: i === target ? t.steps?.slice(0, keep) : undefined })),
   }
 }
@@ -248,8 +275,9 @@ export function locator(spec: PipelineSpec): (part: string) => string {
     labels.find(([label]) => `${part} `.startsWith(`${label} `))?.[1] ?? part.replace(/^source\./, 'sources[0].')
 }
 
-/** placeIssue moves an issue about the content of files to the source's table, where the user can resolve it. */
+/** placeIssue moves an issue about protect or the content of files to the place where the user can resolve it. */
 export function placeIssue(issue: Issue, draft: Draft): Issue {
+  if (issue.path === 'pipeline' && issue.message.startsWith('protect ')) return { ...issue, path: 'protect' }
   const [, index, field] = /^sources\[(\d+)\](?:$|\.(table|key|columns|complete)\b)/.exec(issue.path) ?? []
   const isContent = field || issue.code === 'types-inferred' || issue.code === 'record-unfit'
   return isContent && isFiles(draft.sources[Number(index)]?.address) ? { ...issue, path: `files[${index}]` } : issue
@@ -273,7 +301,7 @@ export type Stage = (typeof stages)[number]
 
 /** stageOf returns the stage of the form that has the field of a path. */
 export function stageOf(path: string): Stage {
-  if (/^(targets\[\d+\]\.)?steps\b/.test(path)) return 'steps'
+  if (/^(targets\[\d+\]\.)?steps\b|^protect\b/.test(path)) return 'steps'
   if (/^(pipeline|sources)\b/.test(path)) return 'source'
   if (/^(tables|exclude|files)\b/.test(path)) return 'tables'
   return /^targets\b/.test(path) ? 'target' : 'plan'

@@ -1,25 +1,28 @@
-// The rows on which a step has failed, and the ways to release them.
+// The rows on which a step has failed or which it holds, and the ways to release them.
 
 import type { JSX } from 'preact'
 import { pipelinePath, type ParkedRow } from './api-pipelines.ts'
+import type { Status } from './api-status.ts'
 import { ask } from './api.ts'
 import { me } from './live.ts'
 import { Paged } from './paged.tsx'
 import { Ago, attempt, number, question, Table } from './parts.tsx'
-import { sharedSteps, tablesOf, type ParkedGroup } from './problem-groups.ts'
+import { applyRemedy } from './pipeline-remedies.tsx'
+import { holdRemedies, isAboutTable, sharedSteps, tablesOf, type ParkedGroup } from './problem-groups.ts'
 import { Advice, ProblemLine } from './problem-line.tsx'
+import { to } from './route.ts'
 import { texts } from './texts.ts'
 
-export function Parked(p: { name: string; group: ParkedGroup; changed: () => void }): JSX.Element {
+export function Parked(p: { status: Status; group: ParkedGroup; changed: () => void }): JSX.Element {
   const t = texts.value.pipeline.parked
-  const { target, rows, problems } = p.group
-  const send = (action: string, row?: ParkedRow): Promise<void> =>
-    ask('POST', pipelinePath(p.name, '/parked'), {
-      action,
-      target,
-      table: row?.table,
-      key: row?.whole_table ? undefined : row?.key,
-    }).then(p.changed)
+  const { target, rows, problems, hold, partial } = p.group
+  const send = async (action: string, row?: ParkedRow): Promise<void> => {
+    for (const x of !row && partial ? rows : [row]) {
+      const key = x?.whole_table ? undefined : x?.key
+      await ask('POST', pipelinePath(p.status.name, '/parked'), { action, target, table: x?.table, key })
+    }
+    p.changed()
+  }
   const confirmSkip = (row?: ParkedRow): void => {
     question.value = {
       title: row ? `${t.skip} ${row.table} ${row.key}` : t.skipAll,
@@ -30,24 +33,47 @@ export function Parked(p: { name: string; group: ParkedGroup; changed: () => voi
       run: () => send('skip', row),
     }
   }
-  const buttons = (row?: ParkedRow): JSX.Element => (
-    <>
-      <button class="small" onClick={() => void attempt(() => send('retry', row))}>
-        {row ? t.retry : t.retryAll}
-      </button>{' '}
-      <button class="small" onClick={() => confirmSkip(row)}>
-        {row ? t.skip : t.skipAll}
-      </button>
-    </>
-  )
+  const buttons = (row?: ParkedRow): JSX.Element => {
+    const own = problems.filter((x) => !row || x.table === row.table)
+    return (
+      <div class="actions">
+        {hold ? (
+          holdRemedies(hold).map((remedy) => (
+            <button key={remedy} class="small" onClick={() => applyRemedy(remedy, p.status, own)}>
+              {texts.value.pipeline.remedies[remedy]}
+            </button>
+          ))
+        ) : (
+          <button class="small" onClick={() => void attempt(() => send('retry', row))}>
+            {row ? t.retry : t.retryAll}
+          </button>
+        )}
+        {!isAboutTable(hold) && (
+          <button class="small" onClick={() => confirmSkip(row)}>
+            {row ? t.skip : t.skipAll}
+          </button>
+        )}
+      </div>
+    )
+  }
   const admin = me.value.role === 'admin'
   const only = rows.length === 1 ? rows[0] : undefined
   const tables = texts.value.pipeline.tableCount(number(tablesOf(rows).length))
-  const title = [`${t.title} (${number(rows.length)})`, tables, target !== sharedSteps && target]
-    .filter(Boolean)
-    .join(' · ')
+  const kind = hold ? texts.value.pipeline.problems.kinds[hold] : `${t.title} (${number(rows.length)})`
+  const title = [kind, tables, target !== sharedSteps && target].filter(Boolean).join(' · ')
+  const example = (hold && problems[0]?.message) || `${rows[0].step}: ${rows[0].cause}`
+  const mainButtons = (
+    <>
+      {hold && (
+        <a class="button small" href={to(['pipelines', p.status.name, 'edit'], { at: 'steps' })}>
+          {texts.value.pipeline.problems.editSteps}
+        </a>
+      )}
+      {buttons(only)}
+    </>
+  )
   return (
-    <ProblemLine title={title} example={`${rows[0].step}: ${rows[0].cause}`} buttons={admin && buttons(only)}>
+    <ProblemLine title={title} example={example} buttons={admin && mainButtons}>
       <Rows label={title} rows={rows} buttons={admin && !only ? buttons : undefined} />
       <Advice of={problems} />
     </ProblemLine>

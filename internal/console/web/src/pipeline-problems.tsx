@@ -32,7 +32,9 @@ export function ProblemList({ status }: { status: Status }): JSX.Element {
   const line = (group: ProblemGroup): JSX.Element => <Group key={group.id} group={group} status={status} />
   const lines = [
     ...groups.filter((group) => group.remedies.length > 0).map(line),
-    ...parked.map((group) => <Parked key={group.target} name={name} group={group} changed={rows.again} />),
+    ...parked.map((group) => (
+      <Parked key={`${group.target} ${group.hold}`} status={status} group={group} changed={rows.again} />
+    )),
     ...groups.filter((group) => group.remedies.length === 0).map(line),
   ]
   return (

@@ -6,7 +6,7 @@ import type { Status, StatusProblem, WaitingRepair } from './api-status.ts'
 import { ask } from './api.ts'
 import { Paged } from './paged.tsx'
 import { attempt, number, question, Table, type Question } from './parts.tsx'
-import { answerScopes, concerns, isCounted, repairsIn, tablesOf, type Remedy } from './problem-groups.ts'
+import { answerScopes, concerns, isCounted, isHold, repairsIn, tablesOf, type Remedy } from './problem-groups.ts'
 import { Advice } from './problem-line.tsx'
 import { to } from './route.ts'
 import { texts } from './texts.ts'
@@ -30,6 +30,9 @@ export function applyRemedy(remedy: Remedy, status: Status, problems: StatusProb
     case 'confirm':
     case 'keep':
       question.value = answerQuestion(remedy, status, problems)
+      return
+    case 'accept':
+      question.value = acceptQuestion(status, problems)
       return
     case 'repair':
       question.value = repairQuestion(status, tables)
@@ -66,6 +69,22 @@ function answerQuestion(action: 'confirm' | 'keep', status: Status, problems: St
     danger: action === 'confirm',
     run: async () => {
       for (const scope of scopes) await ask('POST', pipelinePath(status.name, '/confirmations'), { action, ...scope })
+    },
+  }
+}
+
+/** acceptQuestion shows all holds of the tables, because an acceptance ends those of other steps and targets too. */
+function acceptQuestion(status: Status, problems: StatusProblem[]): Question {
+  const t = texts.value.pipeline
+  const tables = tablesOf(problems)
+  return {
+    title: t.accept.title(tables.length === 1 ? tables.join() : t.tableCount(number(tables.length))),
+    text: t.accept.text,
+    detail: <Causes problems={status.problems.filter((p) => isHold(p) && concerns(tables, p.table))} />,
+    action: t.remedies.accept,
+    danger: true,
+    run: async () => {
+      for (const table of tables) await ask('POST', pipelinePath(status.name, '/acceptances'), { table })
     },
   }
 }

@@ -30,7 +30,7 @@ export function Route({
   const textOf = (x: TargetSpec, list: keyof Systems): string =>
     planned && x.url ? (systemOf(x, planned[list])?.label ?? '') : endText(x)
   const named = (kind: string) => connectors.filter((c) => c.kind === kind).map((c) => ({ name: partOf(c.name) }))
-  const { sources, targets, steps }: Omit<PipelineSpec, 'pipeline'> = spec ?? {
+  const { sources, targets, steps = [], protect = [] }: Omit<PipelineSpec, 'pipeline'> = spec ?? {
     sources: named('source'),
     targets: named('sink'),
   }
@@ -69,11 +69,23 @@ export function Route({
       {spec &&
         column(
           'steps',
-          steps?.map((step, i) => (
-            <li key={i}>
-              <OneStep step={step} index={i} linked={!planned} />
-            </li>
-          )) ?? <li class="soft">{t.noSteps}</li>,
+          <>
+            {steps.map((step, i) => (
+              <li key={i}>
+                <OneStep step={step} index={i} linked={!planned} />
+              </li>
+            ))}
+            {steps.length === 0 && (
+              <li class="soft">{targets.some((x) => x.steps?.length || x.when) ? t.onlyTargetSteps : t.noSteps}</li>
+            )}
+            {protect.length > 0 && (
+              <li>
+                <p>{t.protect.title}</p>
+                <code>{protect.join(', ')}</code>
+                <p class="soft fine">{t.protect.effect}</p>
+              </li>
+            )}
+          </>,
         )}
       {column(
         'target',

@@ -9,6 +9,7 @@ import { FunctionPicker } from './pipeline-function-picker.tsx'
 import { choices, Code, ConfigFields, issuesUnder, Picker, TablesPicker } from './pipeline-inputs.tsx'
 import { kindOf, Problems, stepText } from './pipeline-parts.tsx'
 import { StepPreview } from './pipeline-preview.tsx'
+import { ProtectFields } from './pipeline-protect.tsx'
 import { texts } from './texts.ts'
 
 const blanks = {
@@ -25,6 +26,7 @@ export function StepFields(form: Form): JSX.Element {
     <>
       <Problems list={form.issues.filter((issue) => issue.path.endsWith('steps'))} placed />
       <Steps form={form} list={draft.steps} set={(steps) => change({ steps })} />
+      <ProtectFields {...form} />
       {draft.targets.map(
         (part, i) =>
           (draft.targets.length > 1 || part.steps.length > 0) && (

@@ -3,7 +3,7 @@
 import type { ParkedRow } from './api-pipelines.ts'
 import type { Status, StatusProblem, WaitingRepair } from './api-status.ts'
 
-export type Remedy = 'confirm' | 'keep' | 'compare' | 'repair' | 'reload' | 'remove' | 'reset' | 'resume'
+export type Remedy = 'confirm' | 'keep' | 'compare' | 'repair' | 'reload' | 'remove' | 'reset' | 'resume' | 'accept'
 
 export interface ProblemGroup {
   id: string
@@ -16,6 +16,10 @@ export interface ParkedGroup {
   target?: string
   rows: [ParkedRow, ...ParkedRow[]]
   problems: StatusProblem[]
+  /** hold is the code with which a step holds the tables of these rows. It is missing if the rows have failed. */
+  hold?: string
+  /** partial means that the target has further parked rows, so a request must name each row. */
+  partial?: boolean
 }
 
 /** sharedSteps is the target of a row that waits at a step before all targets. */
@@ -36,11 +40,21 @@ function groupBy<T, K>(list: T[], keyOf: (item: T) => K): [K, [T, ...T[]]][] {
   return [...groups]
 }
 
+/** isAboutTable reports whether a step holds a table for its shape. The node refuses to skip a row of it. */
+export const isAboutTable = (code = ''): boolean => ['contract-broken', 'table-uncovered'].includes(code)
+
+export const isHold = (p: StatusProblem): boolean =>
+  Boolean(p.table) && (isAboutTable(p.code) || p.code === 'value-exposed')
+
 export const reportsParkedRows = (p: StatusProblem): boolean =>
-  Boolean(p.table) && ['rows-parked', 'step-fails', 'row-rejected'].includes(p.code ?? '')
+  isHold(p) || (Boolean(p.table) && ['rows-parked', 'step-fails', 'row-rejected'].includes(p.code ?? ''))
+
+export const holdRemedies = (code?: string): Remedy[] =>
+  code === 'table-uncovered' ? ['remove', 'accept'] : ['accept']
 
 function remediesOf(p: StatusProblem, waiting: WaitingRepair[]): Remedy[] {
   if (p.code === 'repair-unconfirmed' && p.table) return ['confirm', 'keep']
+  if (isHold(p)) return holdRemedies(p.code)
   if (p.action === 'reload') return [p.table ? 'reload' : 'reset']
   if (p.action === 'reset') return ['reset']
   if (p.action === 'exclude' && p.table) return ['remove']
@@ -57,20 +71,35 @@ function urgency({ problems, remedies }: ProblemGroup): number {
   return remedies.length > 0 ? 2 : 3
 }
 
+/** groupParked keeps the rows of each kind of hold apart, because they have other buttons than failed rows. */
+function groupParked(status: Status, rows: ParkedRow[]): ParkedGroup[] {
+  const targets = new Set(status.tables.map((x) => x.target))
+  const problemsAt = (target?: string): StatusProblem[] =>
+    status.problems.filter(
+      (p) => reportsParkedRows(p) && (!target || target === (targets.has(p.part) ? p.part : sharedSteps)),
+    )
+  return groupBy(rows, (row) => row.target).flatMap(([target, own]) => {
+    const problems = problemsAt(target)
+    const holds = new Map(problems.filter(isHold).map((p) => [p.table, p.code]))
+    const kinds = groupBy(own, (row) => holds.get(row.table))
+    return kinds.map(([hold, rows]) => ({
+      target,
+      rows,
+      problems: problems.filter((p) => (hold ? p.code === hold : !isHold(p))),
+      ...(hold && { hold }),
+      ...(kinds.length > 1 && { partial: true }),
+    }))
+  })
+}
+
 /**
  * groupProblems merges equal problems. Problems of tables are equal if they have the same code and buttons. Others
  * need the same message too, because a code such as task-failed has many causes.
  */
 export function groupProblems(status: Status, rows: ParkedRow[]): { groups: ProblemGroup[]; parked: ParkedGroup[] } {
   const waiting = status.actions?.confirm ?? []
-  const targets = new Set(status.tables.map((x) => x.target))
-  const targetOf = (p: StatusProblem): string => (targets.has(p.part) ? p.part : sharedSteps)
   const failed = rows.filter((row) => !row.slow)
-  const parked = groupBy(failed, (row) => row.target).map(([target, rows]) => ({
-    target,
-    rows,
-    problems: status.problems.filter((p) => reportsParkedRows(p) && (!target || target === targetOf(p))),
-  }))
+  const parked = groupParked(status, failed)
   const merged = new Set(parked.flatMap((group) => group.problems))
   const groups = groupBy(
     status.problems.filter((p) => !merged.has(p)),

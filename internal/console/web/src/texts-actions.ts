@@ -9,6 +9,7 @@ export const actionsEn = {
     details: 'Details',
     advice: 'Advice and commands',
     where: 'Where',
+    editSteps: 'Change the steps',
     causeFirst: 'Correct the cause first. A suspended table then often continues without a reload.',
     resetText:
       'Correct the cause first. Millrace reads all tables again, and deletes or overwrites the rows of the copies ' +
@@ -22,6 +23,9 @@ export const actionsEn = {
       'table-locked': 'Locked',
       'rows-parked': 'Rows wait',
       'step-fails': 'Waits for a step',
+      'contract-broken': 'No longer fits a step',
+      'table-uncovered': 'Would bypass a step',
+      'value-exposed': 'Would expose a protected value',
       'row-rejected': 'Row rejected',
       'connector-paused': 'Paused',
       'task-failed': 'Failed',
@@ -37,6 +41,20 @@ export const actionsEn = {
     remove: 'Stop copying',
     reset: 'Reload all tables',
     resume: 'Start again',
+    accept: 'Accept',
+  },
+  accept: {
+    title: (tables: string) => `Accept the change of ${tables}?`,
+    text:
+      'The waiting rows continue with the present steps. Values that no step masks then reach Kafka and the targets, ' +
+      'and you cannot take them back. If the rows need a mask or a filter, change the steps instead.',
+  },
+  protect: {
+    title: 'Protected columns',
+    effect: 'A row waits if one of these values would leave the source unchanged.',
+    add: 'Protect a column',
+    table: 'Table to protect',
+    hint: 'Ticking a text column adds its mask as the first step, unless a step masks it already.',
   },
   answers: {
     confirm: {
@@ -84,6 +102,7 @@ export const actionsZh: typeof actionsEn = {
     details: '详情',
     advice: '建议与命令',
     where: '位置',
+    editSteps: '修改处理步骤',
     causeFirst: '请先排除原因。之后，挂起的表通常无需重新加载即可继续。',
     resetText: '请先排除原因。Millrace 将重新读取所有表，并删除或覆盖副本中与源不一致的行。',
     kinds: {
@@ -95,6 +114,9 @@ export const actionsZh: typeof actionsEn = {
       'table-locked': '被锁定',
       'rows-parked': '有行在等待',
       'step-fails': '等待处理步骤',
+      'contract-broken': '表结构与处理步骤不再匹配',
+      'table-uncovered': '将绕过处理步骤',
+      'value-exposed': '将暴露受保护的值',
       'row-rejected': '有行被拒绝',
       'connector-paused': '已暂停',
       'task-failed': '失败',
@@ -110,6 +132,18 @@ export const actionsZh: typeof actionsEn = {
     remove: '停止复制',
     reset: '重新加载所有表',
     resume: '重新启动',
+    accept: '接受',
+  },
+  accept: {
+    title: (tables) => `接受 ${tables} 的变化？`,
+    text: '等待中的行将按现有步骤继续处理。未经脱敏的值会进入 Kafka 和目标，且无法撤回。如果这些行需要脱敏或过滤，请改为修改处理步骤。',
+  },
+  protect: {
+    title: '受保护的列',
+    effect: '如果这些列的值将原样离开源，该行会等待。',
+    add: '保护一列',
+    table: '要保护的表',
+    hint: '勾选文本列后，会将其脱敏添加为第一个步骤；已有步骤对其脱敏时则不添加。',
   },
   answers: {
     confirm: {

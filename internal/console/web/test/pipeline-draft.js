@@ -13,6 +13,7 @@ function load(file) {
 const { actionOf, draftOf, locator, loginOf, otherSystem, specOf, urlOf } = await load('pipeline-draft.ts')
 const { columnsOf, newPart, placeIssue, settingsOf, sortFindings, stageOf, withAddress, withSettings } =
   await load('pipeline-draft.ts')
+const { withoutProtection, withoutSteps, withProtection } = await load('pipeline-draft.ts')
 const { emptyAddress, formatAddress, parseAddress } = await load('pipeline-address.ts')
 const { covers, matcher, select, selector } = await load('patterns.ts')
 
@@ -21,6 +22,7 @@ const spec = {
   sources: [{ url: 'mariadb://cdc:[hidden]@db/shop?ssl-mode=required', config: { 'ssh.password': '[hidden]' } }],
   routes: [{ from: 'a', to: 'b' }],
   steps: [{ sum: { table: 'a', by: ['b'] } }],
+  protect: ['a.c/d'],
   targets: [
     { name: 'dw', url: 'postgres://u@/dw?host=/run', types: { 'a.b': 'text' }, steps: [{ mapping: 'true' }] },
     { name: 'plugin', class: 'Other', config: { a: 'b' } },
@@ -31,6 +33,15 @@ test('a draft keeps the fields that the form does not show', () => {
   const draft = draftOf(spec, { sources: [{ scheme: 'mysql', aliases: ['mariadb'] }], targets: [] })
   assert.deepEqual(JSON.parse(JSON.stringify(specOf(draft))), spec)
   assert.equal(draft.sources[0].system.scheme, 'mysql')
+})
+
+test('a protected column gets one mask, before all other steps', () => {
+  const draft = withProtection(draftOf(spec, { sources: [], targets: [] }), 'shop.a', 'email')
+  assert.deepEqual(specOf(draft).protect, ['a.c/d', 'shop.a.email'])
+  assert.deepEqual(specOf(draft).steps, [{ tables: ['shop.a'], mapping: 'row.change("email", "***")' }, ...spec.steps])
+  assert.deepEqual(withProtection(withoutProtection(draft, 'shop.a.email'), 'shop.a', 'email'), draft)
+  assert.equal(withProtection(draft, 'shop.b', 'email').steps.length, 3)
+  assert.equal(withoutSteps(specOf(draft)).protect, undefined)
 })
 
 test('the fields of a URL give that URL again', () => {

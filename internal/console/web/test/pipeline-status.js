@@ -44,6 +44,19 @@ test('parked rows replace only the problems of their own place', () => {
   assert.deepEqual(groups[0].problems, [problems[1]])
 })
 
+test('each kind of hold is a line of its own, with or without its rows', () => {
+  const codes = ['step-fails', 'contract-broken', 'table-uncovered', 'value-exposed']
+  const status = statusOf(codes.map((code) => problem(code, code)))
+  assert.deepEqual(lines(status), ['1 accept', '1 remove accept', '1 accept', '1'])
+  const rows = codes.map((table) => ({ target: 'dw', table }))
+  const { groups, parked } = groupProblems(status, rows)
+  assert.deepEqual(groups, [])
+  assert.deepEqual(
+    parked.map((group) => [group.hold, group.partial, group.rows, group.problems]),
+    codes.map((code, i) => [i > 0 ? code : undefined, true, [rows[i]], [status.problems[i]]]),
+  )
+})
+
 test('an answer covers only the shown copies', () => {
   const waiting = [repair('dw', 'a', 1), repair('dw', 'b'), repair('lake', 'a'), repair('lake', 'b', 2)]
   const status = statusOf([], waiting)
