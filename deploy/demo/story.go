@@ -83,6 +83,7 @@ func (s *story) createPipeline(ctx context.Context) error {
 	for line := range strings.Lines(text) {
 		fmt.Print("    ", line)
 	}
+	say("With protect, a row waits if its e-mail address or phone number would leave the source unchanged.")
 	for _, command := range []string{
 		"function deploy ship --file bin/ship --max auto --idle-timeout 3s --env SERVICE=" + s.service.URL,
 		"apply -f shop.yaml",
@@ -210,7 +211,7 @@ func (s *story) compare(ctx context.Context) error {
 		return err
 	}
 	say("audit     the log has all %d changes once and in order, in an intact hash chain", len(logged)-initialOrders)
-	say("mask      no target got an e-mail address or a phone number")
+	say("mask      no target got an e-mail address or a phone number; both columns are protected")
 
 	if err := s.cluster.awaitNoInstances(ctx); err != nil {
 		return err
