@@ -2,6 +2,7 @@ package contracts
 
 import (
 	"slices"
+	"strings"
 )
 
 // Book has the contracts of the steps in one connector. It belongs to one goroutine.
@@ -11,15 +12,16 @@ type Book struct {
 	// byTable also has the contracts of former steps. described has those that can have a twin.
 	byTable   map[string][]*Contract
 	described map[Key]*Contract
-	accepted  map[Key][]Issue
-	unsaved   map[Key]*Contract
+	// accepted has the acceptances by table.
+	accepted map[string][]*acceptance
+	unsaved  map[Key]*Contract
 }
 
 // NewBook returns an empty book.
 func NewBook(host string) *Book {
 	return &Book{
 		host: host, contracts: map[Key]*Contract{}, byTable: map[string][]*Contract{}, described: map[Key]*Contract{},
-		accepted: map[Key][]Issue{}, unsaved: map[Key]*Contract{},
+		accepted: map[string][]*acceptance{}, unsaved: map[Key]*Contract{},
 	}
 }
 
@@ -57,11 +59,18 @@ func (b *Book) setPending(c *Contract, issues []Issue) {
 
 func (b *Book) isAccepted(c *Contract, i Issue) bool { return b.IsAccepted(c.Step, c.Table, i) }
 
-// IsAccepted reports whether a user has accepted an issue. The original of a twin does not matter.
+// IsAccepted reports whether a user has accepted an issue. One command must be enough for one change,
+// although the first step that holds a table hides it from the later ones. So all steps of the connector
+// follow the decision to copy a twin, and the decisions about a protected column.
 func (b *Book) IsAccepted(step, table string, i Issue) bool {
-	return slices.ContainsFunc(b.accepted[Key{b.host, step, table}], func(accepted Issue) bool {
-		return accepted == i || accepted.Fault == Twin && i.Fault == Twin
-	})
+	for _, a := range b.accepted[table] {
+		isShared := a.Step == step || strings.HasPrefix(a.Step, protectPrefix) && i.Fault != Exposed
+		if a.Host == b.host && (isShared && slices.Contains(a.Issues, i) ||
+			i.isAboutBypass() && slices.ContainsFunc(a.Issues, Issue.isAboutBypass)) {
+			return true
+		}
+	}
+	return false
 }
 
 // NoteValues records the issue of a row that waits, or with none, that the table's rows pass.

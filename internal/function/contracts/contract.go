@@ -74,7 +74,7 @@ func (c *Contract) mayHold(n *Needs, column string) bool {
 
 // isHeldAsWhole reports whether the table waits because it bypasses the step.
 func (c *Contract) isHeldAsWhole() bool {
-	return !c.Retired && slices.ContainsFunc(c.Pending, func(i Issue) bool { return i.Fault == Twin || i.Fault == Bypasses })
+	return !c.Retired && slices.ContainsFunc(c.Pending, Issue.isAboutBypass)
 }
 
 // predates reports whether a shape is from the time before a column was added.

@@ -41,6 +41,8 @@ type Issue struct {
 	Final bool `json:"final,omitempty"`
 }
 
+func (i Issue) isAboutBypass() bool { return i.Fault == Twin || i.Fault == Bypasses }
+
 // String describes an issue. It completes the sentence "Step 1 holds table t: …".
 func (i Issue) String() string {
 	switch i.Fault {

@@ -57,8 +57,9 @@ func (b *Book) Restore(notes map[string]json.RawMessage) error {
 		}
 	}
 	acceptances, err := decodeAll[acceptance](notes, acceptancePrefix)
+	clear(b.accepted)
 	for _, a := range acceptances {
-		b.accepted[a.Key] = a.Issues
+		b.accepted[a.Table] = append(b.accepted[a.Table], a)
 	}
 	return err
 }
@@ -83,7 +84,7 @@ func (b *Book) Save(store func([]connectors.Note) error) error {
 // Holds are the contracts that hold a table.
 type Holds struct {
 	waiting  []*Contract
-	accepted map[Key][]Issue
+	accepted map[string][]*acceptance
 }
 
 // ReadHolds finds them in a pipeline's notes. isHost selects the connectors.
@@ -108,7 +109,12 @@ func (h *Holds) Tables() (tables []string) {
 // Accept returns the notes that accept a table's issues, and these issues. It leaves out the final ones.
 func (h *Holds) Accept(table string) (notes []connectors.Note, issues []Issue) {
 	for _, c := range h.waiting {
-		all, before := acceptance{c.Key, slices.Clone(h.accepted[c.Key])}, len(issues)
+		all, before := acceptance{Key: c.Key}, len(issues)
+		for _, earlier := range h.accepted[c.Table] {
+			if earlier.Key == c.Key {
+				all.Issues = slices.Clone(earlier.Issues)
+			}
+		}
 		for _, i := range c.Pending {
 			if c.Table != table || i.Final {
 				continue

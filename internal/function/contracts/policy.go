@@ -132,6 +132,9 @@ func ParseProtections(text string) (list []Protection, err error) {
 	return list, err
 }
 
+// protectPrefix begins the Step.ID of each entry.
+const protectPrefix = "protect/"
+
 // Step returns the check of the entry's tables.
 func (p *Protection) Step() Step {
 	needs := Needs{Masks: []string{p.Column}, Hides: true, Protects: true}
@@ -139,7 +142,7 @@ func (p *Protection) Step() Step {
 		needs.Required = needs.Masks
 	}
 	return Step{
-		ID:    strings.Join(append([]string{"protect", p.Tables, p.Column}, p.Path...), "/"),
+		ID:    protectPrefix + strings.Join(append([]string{p.Tables, p.Column}, p.Path...), "/"),
 		Needs: needs,
 		Gets:  func(t Table) bool { return p.tables.MatchString(t.Name) },
 	}

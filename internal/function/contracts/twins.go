@@ -9,7 +9,7 @@ import (
 func (b *Book) checkBypass(step *Step, c *Contract, s Sighting, v *Verdict) {
 	if c.Former.Name != "" && isBypassed(step, c.Former, s.Table) {
 		if step.Protects && s.Shape.has(step.Masks[0]) {
-			v.Watches = append(v.Watches, Watch{Column: step.Masks[0]})
+			v.Watches = append(v.Watches, Watch{Column: step.Masks[0], Issue: Issue{Fault: Bypasses, Other: c.Former.Name}})
 		} else if !isCoveredElsewhere(step, s, b.usedColumns(step, c.Former.Name, s.Shape)) {
 			v.Issues = append(v.Issues, Issue{Fault: Bypasses, Other: c.Former.Name})
 		}
@@ -28,7 +28,7 @@ func (b *Book) checkBypass(step *Step, c *Contract, s Sighting, v *Verdict) {
 	switch {
 	case !isFound || isCoveredElsewhere(step, s, used):
 	case step.Protects && len(used) > 0:
-		v.Watches = append(v.Watches, Watch{Column: used[0]})
+		v.Watches = append(v.Watches, Watch{Column: used[0], Issue: issue})
 	case isDocument && len(step.Names) > 1: // all collections have the same columns
 		members := slices.DeleteFunc(slices.Clone(step.Names), func(name string) bool { return name == used[0] })
 		v.Watches = append(v.Watches, Watch{Column: used[0], Members: members, Issue: issue})

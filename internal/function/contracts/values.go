@@ -16,10 +16,10 @@ type Watch struct {
 	Column string
 	// Path leads to the member of the column's JSON that is watched. It is empty for the whole value.
 	Path []string
-	// Members is set for the documents of a twin. Only a document with one of these members counts, and
-	// it has Issue.
+	// Members is set for the documents of a twin. Only a document with one of these members counts.
 	Members []string
-	Issue   Issue
+	// Issue is that of a twin whose value passes unchanged. It is zero for other tables.
+	Issue Issue
 }
 
 // InHeaders is the Issue.Other of a value in a message's key or headers.
@@ -105,7 +105,7 @@ func (w *Watch) IsIn(f *change.Field, value []byte) bool {
 // IssueIn returns the issue of a watched value in a column, or InHeaders. Nobody can accept that a
 // protected column keeps its own values.
 func (w *Watch) IssueIn(place string, isProtected bool) Issue {
-	if len(w.Members) > 0 {
+	if w.Issue.isAboutBypass() {
 		return w.Issue
 	}
 	name := strings.Join(append([]string{w.Column}, w.Path...), "/")
