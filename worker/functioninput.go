@@ -69,6 +69,9 @@ func OpenFunctionInput(ctx context.Context, pipeline string, raw map[string]stri
 // It calls failed for each message on which a step fails.
 func (in *FunctionInput) Prepare(ctx context.Context, msgs []kafka.Fetched, failed func(*kafka.Fetched, string),
 ) ([]kafka.Fetched, error) {
+	if err := in.Deps.Settings.Masks.Rewrite(in.Deps.Converters, msgs); err != nil {
+		return nil, err
+	}
 	msgs = slices.DeleteFunc(msgs, func(m kafka.Fetched) bool { return !in.selector.Selects(&m) })
 	if in.steps == nil || len(msgs) == 0 {
 		return msgs, nil

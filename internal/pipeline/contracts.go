@@ -51,7 +51,7 @@ func (d *definition) policyOf(m Member) *contracts.Policy {
 	}
 	switch m.Role {
 	case api.RoleSource:
-		p.Later, checksTables = d.operatorNeeds(), checksTables || len(d.spec.Protect) > 0
+		p.Later, checksTables = d.operatorNeeds(), m.Config[config.ParkSecret] != "" || checksTables
 	case api.RoleTarget:
 		p.Later = templateNeeds(m)
 	}
@@ -62,8 +62,8 @@ func (d *definition) policyOf(m Member) *contracts.Policy {
 	if len(d.spec.Tables) > 0 {
 		p.Included = anyOf(slices.Concat(d.spec.Tables, sumTables(d.spec))...)
 	}
-	if p.Covers = coversOf(steps); len(p.Covers) < 2 {
-		p.Covers = nil
+	if len(steps) > 1 {
+		p.Covers = coversOf(steps)
 	}
 	if len(p.Later)+len(p.Covers) == 0 && p.Excluded+p.Included == "" {
 		return nil
@@ -109,16 +109,18 @@ func templateNeeds(sink Member) []contracts.Use {
 	return []contracts.Use{{Step: contracts.TemplateStep, Needs: contracts.Needs{Reads: slices.Compact(columns)}}}
 }
 
+// coversOf leaves out functions, because nobody knows what one will do to a new table.
 func coversOf(steps []Step) (covers []contracts.Cover) {
 	for _, step := range steps {
-		cover := contracts.Cover{Tables: anyOf(step.Tables...)}
-		if step.Function != "" {
-			covers = append(covers, cover)
+		needs, isMapping := step.mappingNeeds()
+		if !isMapping || !needs.Hides || needs.ByTable {
+			continue
 		}
-		if needs, ok := step.mappingNeeds(); ok && needs.Hides && !needs.ByTable {
-			cover.Columns = slices.Concat(needs.Masks, needs.Reads)
-			covers = append(covers, cover)
+		cover := contracts.Cover{Tables: anyOf(step.Tables...), Masks: needs.Masks}
+		if needs.Filters {
+			cover.Filters = needs.Reads
 		}
+		covers = append(covers, cover)
 	}
 	return covers
 }
@@ -172,8 +174,8 @@ func (s *Service) Accept(ctx context.Context, name string, in api.Acceptance) (*
 		}
 		accepting, issues := holds.Accept(table)
 		if len(issues) == 0 {
-			return fault.New(fault.Conflict, "A protected column of table %s would keep its own value, which nobody can "+
-				"accept: mask it in the pipeline's first steps, or remove it from protect", table)
+			return fault.New(fault.Conflict, "Table %s would break protect, which nobody can accept: mask the column in the "+
+				"pipeline's first steps, or correct its entry in protect", table)
 		}
 		if err := s.cluster.SaveNotes(ctx, contracts.Owner(name), accepting); err != nil {
 			return fault.New(fault.Unavailable, "Cannot store the acceptance: %v", err)

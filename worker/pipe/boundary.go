@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
@@ -46,6 +47,13 @@ func newBoundary(book *contractBook) (*boundary, error) {
 }
 
 func (b *boundary) protects() bool { return b != nil && b.recent != nil }
+
+// Protects reports whether the task protects a column of a schema.table. f may be nil.
+func (f *Inline) Protects(table, column string) bool {
+	return f != nil && f.boundary.protects() && slices.ContainsFunc(f.boundary.steps, func(s *checkedStep) bool {
+		return s.Protects && s.Masks[0] == column && s.Gets(contracts.Table{Name: table})
+	})
+}
 
 // enter returns the outcomes of the messages that must wait. A function can print the values of the
 // others, so with hasProgram, the task's log begins to hide them.

@@ -102,11 +102,17 @@ func (k *checkpoint) screen(ctx context.Context, in []kafka.Fetched) (refused ma
 func (k *checkpoint) check(ctx context.Context, m *kafka.Fetched) (*Outcome, error) {
 	e := eventOf(m)
 	seen := sightingOf(m, e)
-	if seen.Name == "" || tableevent.Is(m) && (e == nil || e.Sample == nil) {
+	if seen.Name == "" || tableevent.Is(m) && e == nil {
 		return nil, nil
 	}
 	if err := k.book.load(ctx); err != nil {
 		return nil, err
+	}
+	if e != nil && e.Sample == nil {
+		for i := 0; i < len(k.steps) && e.Kind == connectors.TableDropped; i++ {
+			k.book.Drop(&k.steps[i].Step, seen.Name)
+		}
+		return nil, nil
 	}
 	label, _ := tableevent.RawLabel(m.Headers)
 	if e != nil || len(k.passed) >= cachedLabelsMax {
@@ -167,8 +173,9 @@ func sightingOf(m *kafka.Fetched, e *tableevent.Event) contracts.Sighting {
 	}
 	for _, to := range slices.Sorted(maps.Keys(former.Columns)) {
 		for _, from := range former.Columns[to] {
-			isCertain := !former.Guessed && !former.Uncertain
-			seen.Renames = append(seen.Renames, contracts.Rename{From: from, To: to, Certain: isCertain})
+			seen.Renames = append(seen.Renames, contracts.Rename{
+				From: from, To: to, Certain: !former.Guessed && !former.Uncertain, Optional: slices.Contains(former.Optional, from),
+			})
 		}
 	}
 	return seen
@@ -241,7 +248,7 @@ func (b *contractBook) refuse(ctx context.Context, held *Outcome) (*Outcome, err
 	case d.Pipeline == "":
 		return nil, fmt.Errorf("the step stops at table %s: %s. Change the step to cover the new name. If that hides "+
 			"nothing from it, add it to function.renames.accepted, as TABLE or TABLE.COLUMN", held.table, held.Reason)
-	case d.Settings.Dead.TolerateAll: // it would lose the whole table, or put its rows into the dead letter queue
+	case d.Settings.Dead.TolerateAll && b.isStored(): // it would lose the whole table, or put its rows into the dead letter queue
 		if err := b.save(ctx); err != nil {
 			return nil, err
 		}
@@ -256,6 +263,9 @@ func (k *checkpoint) learn(ctx context.Context, effects []change.EffectNote) err
 		for _, table := range k.tablesByRows[change.EffectID{Schema: e.Schema, Table: e.Table}] {
 			if k.book.Learn(k.steps[0].ID, table, e.Columns, e.DropsRows) {
 				clear(k.passed) // the columns to watch depend on the contract
+				k.watches[table] = slices.DeleteFunc(k.watches[table], func(w stepWatch) bool {
+					return w.UntilChanged && slices.Contains(e.Columns, w.Column)
+				})
 			}
 		}
 	}

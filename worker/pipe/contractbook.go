@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/worker/runner"
 )
 
-// rereadPauseMin is the shortest time between two readings of the acceptances.
-const rereadPauseMin = 300 * time.Millisecond
+// shortestRereadPause is the shortest time between two readings of the acceptances.
+const shortestRereadPause = 300 * time.Millisecond
 
 // contractBook keeps the contracts of a task's steps in the pipeline's notes. Outside a pipeline,
 // they last as long as the task.
@@ -25,9 +25,10 @@ type contractBook struct {
 	mu sync.Mutex
 	*contracts.Book
 	codec *change.Codec
-	// steps has the IDs of the task's steps, and upstream all of them in their order.
-	steps    map[string]bool
-	upstream string
+	// steps has the IDs of the task's steps. upstream and rewritten describe them for the next one.
+	rewritten []string
+	steps     map[string]bool
+	upstream  string
 	// notes is nil until it is needed. release returns its admin client.
 	notes   *runner.Notes
 	release func(error)
@@ -50,7 +51,7 @@ func (b *contractBook) register(step *contracts.Step) {
 	for b.steps[step.ID] {
 		step.ID += "'"
 	}
-	b.steps[step.ID], step.IsCoveredElsewhere = true, b.rules.IsCovered
+	b.steps[step.ID], step.Rules = true, b.rules
 }
 
 func (b *contractBook) isStored() bool { return b.deps.Pipeline != "" && b.deps.OffsetsTopic != "" }
@@ -94,7 +95,7 @@ func (b *contractBook) reread(ctx context.Context) (hasRead bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	b.rereadAt = time.Now().Add(max(rereadPauseMin, min(10*time.Since(began), 10*time.Second)))
+	b.rereadAt = time.Now().Add(max(shortestRereadPause, min(10*time.Since(began), 10*time.Second)))
 	return true, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/runner"
@@ -38,6 +39,7 @@ type Parking struct {
 	output string
 	log    *parked.Log
 	codec  *change.Codec
+	rules  *contracts.Rules
 	// Steps must be set before the first message. It is nil if the task no longer has any.
 	Steps *Inline
 	// Apply may stand in for Steps. The task then waits for each call.
@@ -89,6 +91,9 @@ func OpenParking(ctx context.Context, d *runner.Deps, admin *kafka.Admin, topics
 	p.reader = parkedReader{Deps: *d, admin: admin, log: p.log}
 	if p.codec, err = change.NewCodec(d.Converters); err != nil {
 		return nil, err
+	}
+	if p.rules, err = contracts.ParsePolicy(d.Settings.Contracts); err != nil {
+		return nil, fmt.Errorf("cannot read the contracts in the config: %w", err)
 	}
 	if err := p.log.Load(ctx, d.Kafka, admin); err != nil {
 		return nil, fmt.Errorf("cannot read the changes that wait for a step: %w", err)

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/network/backoff"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/runner"
@@ -35,8 +35,8 @@ type shadow struct {
 	began int64
 	max   int64 // bytes in the queue
 	log   *slog.Logger
-	// secrets, which may be nil, are hidden in the samples of differences.
-	secrets *config.Secrets
+	// hidesValues leaves the values out of the samples of differences, because they may be protected (I11).
+	hidesValues bool
 
 	queue chan *batch
 	bytes atomic.Int64
@@ -157,7 +157,10 @@ func (s *shadow) tally(b *batch, out []Outcome) {
 			}
 			if s.fields[d.Field]++; s.fields[d.Field] <= samplesOfField && len(s.samples) < shadowSamples {
 				m := &b.in[i]
-				s.samples = append(s.samples, &clusterv1.ShadowSample{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Field: d.Field, Current: s.secrets.Text(d.A), Shadow: s.secrets.Text(d.B)})
+				if s.hidesValues {
+					d.A, d.B = contracts.Placeholder, contracts.Placeholder
+				}
+				s.samples = append(s.samples, &clusterv1.ShadowSample{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Field: d.Field, Current: d.A, Shadow: d.B})
 			}
 		}
 	}
@@ -209,7 +212,7 @@ func (c *crew) shadows(ctx context.Context, changed <-chan struct{}) error {
 		case now == nil || now.began != began || now.plan.Digest != plan.Digest:
 			end()
 			now = newShadow(plan, began, int64(c.Settings.MaxBytes), c.Logger)
-			now.secrets = c.Secrets
+			now.hidesValues = c.Settings.Protect != ""
 			run, cancel := context.WithCancel(ctx)
 			done, s := make(chan struct{}), now
 			stop, ended = cancel, done

@@ -265,6 +265,9 @@ func (p *Parking) collect(ctx context.Context, d *drain, msgs []kafka.Message) (
 // drain has started again, or has stopped.
 func (p *Parking) settle(ctx context.Context, d *drain, m *kafka.Fetched, o *Outcome,
 ) (msgs []kafka.Message, passed bool, err error) {
+	if p.rules.IsRemoved(tableOf(m)) { // its mask may have left the pipeline with it
+		return nil, true, nil
+	}
 	q := d.queue
 	keyQueue, isBehindKey := p.behindKeys(m)
 	isBehindKey = isBehindKey && q.Key == ""
@@ -273,7 +276,10 @@ func (p *Parking) settle(ctx context.Context, d *drain, m *kafka.Fetched, o *Out
 		if !errors.Is(err, kafka.ErrTooLarge) {
 			return msgs, true, err
 		}
-		*o = Outcome{Action: Fail, Reason: err.Error(), Key: p.codec.KeyLabel(m)}
+		*o = Outcome{Action: Fail, Reason: err.Error()}
+		if p.Settings.Protect == "" { // the key is that before the masks
+			o.Key = p.codec.KeyLabel(m)
+		}
 	}
 	ownQueue, canPark := p.ownQueue(m, o)
 	switch {

@@ -22,7 +22,9 @@ type stepWatch struct {
 
 func (k *checkpoint) addWatches(step *checkedStep, table string, watches []contracts.Watch) {
 	for _, w := range watches {
-		isSame := func(old stepWatch) bool { return old.step == step && old.Column == w.Column }
+		isSame := func(old stepWatch) bool {
+			return old.step == step && old.Column == w.Column && old.UntilChanged == w.UntilChanged
+		}
 		if w.Path = step.path; !slices.ContainsFunc(k.watches[table], isSame) {
 			k.watches[table] = append(k.watches[table], stepWatch{w, step})
 			k.isWatching.Store(true)

@@ -2,6 +2,7 @@ package source
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/pipe"
 )
@@ -79,7 +81,7 @@ func (l *loop) addOversized(
 	if row == nil {
 		row = c.Before
 	}
-	next := oversized{Key: keyLabel(c.Table, row)}
+	next := oversized{Key: l.keyLabel(c.Table, row)}
 	for i, d := range row {
 		if len(d.B) > next.Bytes {
 			next.Column, next.Bytes = c.Table.Columns[i].Name, len(d.B)
@@ -87,7 +89,7 @@ func (l *loop) addOversized(
 	}
 	last, known := l.oversized[l.stream.table]
 	next.NeedsReload = last.NeedsReload || known && last.Key != next.Key || len(key) == 0 ||
-		len(next.Key) == keyShownMax || c.Before != nil && keyLabel(c.Table, c.Before) != next.Key
+		len(next.Key) == keyShownMax || c.Before != nil && l.keyLabel(c.Table, c.Before) != next.Key
 	l.oversized[l.stream.table] = next
 	l.storeOversized(b)
 	return nil
@@ -128,7 +130,7 @@ func (l *loop) supersedeOversized(b *bundle, r *record.Record) {
 		}
 		last, known := l.oversized[l.stream.table]
 		if known && !last.NeedsReload && !v.Source.Snapshot && row != nil && !slices.ContainsFunc(v.After, absent) &&
-			keyLabel(v.Table, row) == last.Key {
+			l.keyLabel(v.Table, row) == last.Key {
 			delete(l.oversized, l.stream.table)
 		}
 	}
@@ -162,8 +164,9 @@ func (l *loop) reportOversized() {
 	l.SetFindings(checkOversized, findings...)
 }
 
-// keyLabel names a row for users, as in id=7.
-func keyLabel(t *record.Table, row record.Row) string {
+// keyLabel names a row for users, as in id=7. No step has masked it, so a protected column gets a keyed
+// hash (I11).
+func (l *loop) keyLabel(t *record.Table, row record.Row) string {
 	var parts []string
 	for _, at := range t.RecordKey() {
 		var value string
@@ -180,6 +183,9 @@ func keyLabel(t *record.Table, row record.Row) string {
 			value = fmt.Sprint(d.Float64())
 		case record.KindUint, record.KindNull, record.KindAbsent:
 			value = strconv.FormatUint(d.Uint(), 10)
+		}
+		if l.function.Protects(nameOf(t), t.Columns[at].Name) {
+			value = fmt.Sprintf("%s:%.8x", contracts.Placeholder, sha256.Sum256([]byte(l.Settings.ParkSecret+value)))
 		}
 		parts = append(parts, t.Columns[at].Name+"="+value)
 	}

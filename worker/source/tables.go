@@ -81,7 +81,9 @@ func renameOf(r *record.Record) (*tableevent.Rename, error) {
 		return nil, nil
 	}
 	var rename tableevent.Rename
-	return &rename, json.Unmarshal(r.Headers[at].Value, &rename.Former)
+	err := json.Unmarshal(r.Headers[at].Value, &rename.Former)
+	rename.Before.Topic, rename.After.Topic = rename.Former.Topic, r.Topic
+	return &rename, err
 }
 
 func (l *loop) encodeSample(r *record.Record) (*tableevent.Sample, error) {

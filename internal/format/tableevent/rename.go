@@ -12,6 +12,8 @@ type Former struct {
 	Columns map[string][]string `json:"columns,omitempty"`
 	// Guessed means that the table still has the former columns, and that the new ones may be unrelated.
 	Guessed bool `json:"guessed,omitempty"`
+	// Optional has the former columns that earlier records have lacked too.
+	Optional []string `json:"optional,omitempty"`
 	// Uncertain means that Columns pairs new columns with lost ones, without proof that they are
 	// the same. If a new table has replaced another one, Schema and Name are its present name.
 	Uncertain bool `json:"uncertain,omitempty"`
@@ -24,6 +26,14 @@ const AnyColumn = "\x00"
 // could not see it otherwise.
 type Rename struct {
 	Former Former `json:"former"`
+	// Before and After are for the workers of c68b41e1, which match the tables of steps against them.
+	Before Place `json:"before"`
+	After  Place `json:"after"`
+}
+
+// Place is a table's topic.
+type Place struct {
+	Topic string `json:"topic"`
 }
 
 // FormerName returns the table's schema.name before the event, or "" if it has not changed. e may be nil.

@@ -2,6 +2,7 @@ package tabular
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"unicode"
@@ -13,24 +14,31 @@ import (
 // lackingMax bounds the names that one event lists for its new columns (I8).
 const lackingMax = 4000
 
-// newFields has, for each column that a table has got since its last description, the columns that no
-// record has had together with it. Records announce no rename: one field is missing, and another is
-// new. The contract of a step decides whether that matters.
-type newFields map[string][]string
+// newFields notes how a table has got its columns. Records announce no rename: one field is missing, and
+// another is new. The contract of a step decides whether that matters.
+type newFields struct {
+	// lacking has, for each column since the last description, those that no record has had together with it.
+	lacking map[string][]string
+	// optional has the columns that a JSON record without new fields has lacked since the task's start.
+	optional map[string]bool
+}
 
 // observe takes each change with the versions of its table: as last described, before the change,
 // and after it. The first two are nil for a new table.
-func (f newFields) observe(ch *change, described, before, after *table) {
-	for i := 0; i < len(ch.fields) && len(f) > 0; i++ {
-		if lacking := f[ch.fields[i].name]; len(lacking) > 0 {
-			f[ch.fields[i].name] = slices.DeleteFunc(lacking, func(name string) bool { return find(ch.fields, name) != nil })
+func (f *newFields) observe(ch *change, described, before, after *table) {
+	for i := 0; i < len(ch.fields) && len(f.lacking) > 0; i++ {
+		if lacking := f.lacking[ch.fields[i].name]; len(lacking) > 0 {
+			f.lacking[ch.fields[i].name] = slices.DeleteFunc(lacking, func(name string) bool { return find(ch.fields, name) != nil })
 		}
+	}
+	isJSON := slices.ContainsFunc(ch.fields, func(v value) bool { return v.json != nil })
+	isDefining := isJSON && described == nil // the optional fields of the first documents replace nothing
+	if isJSON && !ch.tombstone && (before == after || isDefining) {
+		f.noteOptional(ch.fields, after)
 	}
 	if before == after {
 		return
 	}
-	// The first documents define the table, so their optional fields replace nothing.
-	isDefining := described == nil && slices.ContainsFunc(ch.fields, func(v value) bool { return v.json != nil })
 	for _, field := range ch.fields {
 		if before.has(field.name) || !after.isOffered(field.name) {
 			continue
@@ -41,10 +49,24 @@ func (f newFields) observe(ch *change, described, before, after *table) {
 			if !wasExpected || isExtracted || find(ch.fields, c.Name) != nil || !after.isOffered(c.Name) {
 				continue
 			}
-			f[field.name] = append(f[field.name], c.Name)
+			f.lacking[field.name] = append(f.lacking[field.name], c.Name)
 			if !described.has(c.Name) { // a step may know only the later name
-				f[c.Name] = append(f[c.Name], field.name)
+				f.lacking[c.Name] = append(f.lacking[c.Name], field.name)
 			}
+		}
+	}
+}
+
+func (f *newFields) noteOptional(fields []value, t *table) {
+	unexplained := len(t.Columns) - len(f.optional)
+	for i := range fields {
+		if !f.optional[fields[i].name] {
+			unexplained--
+		}
+	}
+	for i := 0; i < len(t.Columns) && unexplained > 0; i++ {
+		if name := t.Columns[i].Name; find(fields, name) == nil {
+			f.optional[name] = true
 		}
 	}
 }
@@ -68,10 +90,10 @@ func stemOf(name string) string {
 }
 
 // takeHeaders returns the headers of a table's description, and forgets the new columns.
-func (f newFields) takeHeaders(t *table) []record.Header {
-	defer clear(f)
+func (f *newFields) takeHeaders(t *table) []record.Header {
+	defer clear(f.lacking)
 	columns, count := map[string][]string{}, 0
-	for name, lacking := range f {
+	for name, lacking := range f.lacking {
 		if count += len(lacking); len(lacking) > 0 {
 			columns[name] = lacking
 		}
@@ -86,16 +108,17 @@ func (f newFields) takeHeaders(t *table) []record.Header {
 	}
 	text, _ := json.Marshal(tableevent.Former{ // it has only JSON's types
 		Schema: t.Schema, Name: t.Name, Topic: t.topic, Columns: columns, Guessed: true,
+		Optional: slices.Sorted(maps.Keys(f.optional)),
 	})
 	return []record.Header{{Key: tableevent.FormerHeader, Value: text}}
 }
 
 // newFieldsByTable has them by schema.name.
-type newFieldsByTable map[string]newFields
+type newFieldsByTable map[string]*newFields
 
-func (all newFieldsByTable) of(id string) newFields {
+func (all newFieldsByTable) of(id string) *newFields {
 	if all[id] == nil {
-		all[id] = newFields{}
+		all[id] = &newFields{lacking: map[string][]string{}, optional: map[string]bool{}}
 	}
 	return all[id]
 }

@@ -1,6 +1,7 @@
 package contracts
 
 import (
+	"maps"
 	"slices"
 	"strings"
 )
@@ -14,7 +15,10 @@ type Book struct {
 	described map[Key]*Contract
 	// accepted has the acceptances by table.
 	accepted map[string][]*acceptance
-	unsaved  map[Key]*Contract
+	// unsaved has nil for a deleted contract.
+	unsaved map[Key]*Contract
+	// isPresent is nil before Retire.
+	isPresent func(step string) bool
 }
 
 // NewBook returns an empty book.
@@ -39,9 +43,44 @@ func (b *Book) touch(c *Contract) {
 	}
 }
 
+func (b *Book) remove(c *Contract) {
+	delete(b.contracts, c.Key)
+	delete(b.described, c.Key)
+	b.unsaved[c.Key] = nil
+	b.byTable[c.Table] = slices.DeleteFunc(slices.Clone(b.byTable[c.Table]), func(other *Contract) bool { return other == c })
+	if len(b.byTable[c.Table]) == 0 {
+		delete(b.byTable, c.Table)
+	}
+}
+
+// deleteReplaced deletes a table's contracts with former steps, once a present step has described it.
+// The other new steps may still need those that have held it.
+func (b *Book) deleteReplaced(successor *Contract) {
+	for _, c := range b.byTable[successor.Table] {
+		if b.isPresent != nil && !b.isPresent(c.Step) && len(c.Pending) == 0 {
+			b.remove(c)
+		}
+	}
+}
+
+// Drop forgets a dropped table, unless a step has used it. A restore may bring that one back.
+func (b *Book) Drop(step *Step, table string) {
+	c := b.contracts[Key{b.host, step.ID, table}]
+	if c == nil || len(c.Pending) > 0 {
+		return
+	}
+	for name := range c.Columns {
+		if c.uses(&step.Needs, name) {
+			return
+		}
+	}
+	b.remove(c)
+}
+
 // Retire marks the waiting contracts of the steps that the connector no longer has. A user must not
 // accept their issues, which the status does not show.
 func (b *Book) Retire(isPresent func(step string) bool) {
+	b.isPresent = isPresent
 	for _, c := range b.contracts {
 		if len(c.Pending) > 0 && c.Retired == isPresent(c.Step) {
 			c.Retired = !c.Retired
@@ -125,8 +164,9 @@ func (b *Book) contractFor(step *Step, s Sighting) *Contract {
 	if s.Former.Name != "" && step.Gets(s.Former) && c.Former != s.Former {
 		b.followRename(c, s.Former)
 	}
-	if c.Upstream != step.Upstream && len(c.Pending) == 0 && s.Shape != nil {
-		c.Upstream, c.Columns = step.Upstream, nil
+	if c.Upstream != step.Upstream && s.Shape != nil {
+		c.Upstream = step.Upstream
+		maps.DeleteFunc(c.Columns, func(name string, _ Column) bool { return slices.Contains(step.Rewritten, name) })
 		b.touch(c)
 	}
 	for _, r := range s.Renames {
@@ -149,16 +189,17 @@ func (b *Book) newContract(step *Step, s Sighting) *Contract {
 	}
 	for _, other := range b.byTable[s.Name] {
 		for _, r := range other.Renames {
-			if !slices.Contains(c.Renames, r) {
-				c.Renames = append(c.Renames, r)
-			}
+			c.inherit(r, other)
 		}
 		if other.Former.Name != "" {
 			c.Former = other.Former
 		}
 		for _, i := range other.Pending {
 			if i.Fault == Missing && other.Retired && step.names(i.Column) {
-				c.expect(i.Column)
+				c.expect(i.Column, "")
+			}
+			if i.Fault == Retyped && other.Retired && step.Compared[i.Column] == i.Was {
+				c.expect(i.Column, i.Was)
 			}
 		}
 	}
@@ -168,19 +209,31 @@ func (b *Book) newContract(step *Step, s Sighting) *Contract {
 	return c
 }
 
-func (c *Contract) expect(column string) {
+// inherit copies a rename from another contract of the table. It is settled unless it holds the table there.
+func (c *Contract) inherit(r Rename, other *Contract) {
+	isPending := func(i Issue) bool { return i.Fault == Renamed && i.Other == r.To }
+	r.Settled = !slices.ContainsFunc(other.Pending, isPending)
+	at := slices.IndexFunc(c.Renames, func(own Rename) bool { return own.From == r.From && own.To == r.To })
+	if at < 0 {
+		c.Renames = append(c.Renames, r)
+	} else if !r.Settled {
+		c.Renames[at] = r
+	}
+}
+
+func (c *Contract) expect(column string, kind Kind) {
 	if c.Columns == nil {
 		c.Columns = map[string]Column{}
 	}
-	c.Columns[column] = Column{}
+	c.Columns[column] = Column{Kind: kind}
 }
 
 // followRename moves the knowledge about a renamed table to its new name.
 func (b *Book) followRename(c *Contract, former Table) {
 	c.Former = former
 	if old := b.contracts[Key{b.host, c.Step, former.Name}]; old != nil && len(c.Columns) == 0 {
-		old = old.clone()
-		c.Columns, c.Changes, c.Opaque, c.Renames = old.Columns, old.Changes, old.Opaque, old.Renames
+		c.Columns, c.Opaque, c.Renames = maps.Clone(old.Columns), old.Opaque, slices.Clone(old.Renames)
+		c.Inherited = slices.Concat(old.Inherited, old.Changes)
 	}
 	b.touch(c)
 }

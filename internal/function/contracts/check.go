@@ -27,7 +27,7 @@ func (b *Book) Check(step *Step, s Sighting) Verdict {
 		v = Verdict{Issues: c.shapeIssues(&step.Needs, s.Shape), Watches: c.watches(&step.Needs, s.Shape)}
 	}
 	if step.Hides && c.Appeared {
-		b.checkBypass(step, c, s, &v)
+		b.checkNewTable(step, c, s, &v)
 	}
 	v.Issues = slices.DeleteFunc(v.Issues, func(i Issue) bool { return b.isAccepted(c, i) || c.isWaived(&step.Needs, i) })
 	if s.Shape == nil && len(v.Issues) == 0 {
@@ -36,12 +36,13 @@ func (b *Book) Check(step *Step, s Sighting) Verdict {
 	if len(v.Issues) > 0 || slices.ContainsFunc(c.Pending, func(i Issue) bool { return i.Fault != Exposed }) {
 		b.setPending(c, v.Issues)
 	}
-	if latest := slices.Sorted(maps.Keys(s.Shape)); len(latest) > 0 && !slices.Equal(latest, c.Latest) {
+	if latest := s.Shape.names(); len(latest) > 0 && !slices.Equal(latest, c.Latest) {
 		c.Latest = latest
 		b.touch(c)
 	}
 	if gets && len(v.Issues) == 0 && c.admit(&step.Needs, s.Shape) {
 		b.touch(c)
+		b.deleteReplaced(c)
 	}
 	return v
 }
@@ -54,24 +55,24 @@ func (b *Book) Ignores(step *Step, t Table) bool {
 func (c *Contract) shapeIssues(n *Needs, shape Shape) (issues []Issue) {
 	for _, r := range c.Renames {
 		from := c.replacedColumn(n, r)
-		if from != "" && shape.has(r.To) && !c.treatsAlike(n, from, r) && !c.hasStandIn(n, r) {
-			issues = append(issues, Issue{Fault: Renamed, Column: from, Other: r.To})
+		if from != "" && !r.Settled && shape.has(r.To) && !c.treatsAlike(n, from, r) && !c.hasStandIn(n, r) {
+			issues = append(issues, Issue{Fault: Renamed, Column: from, Other: r.To, Final: n.loses(shape, from)})
 		}
 	}
 	needed := slices.AppendSeq(slices.Clone(n.Required), maps.Keys(c.Columns))
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(needed))) {
 		if !shape.has(name) && c.misses(n, shape, name) {
-			issues = append(issues, Issue{Fault: Missing, Column: name})
+			issues = append(issues, Issue{Fault: Missing, Column: name, Final: n.loses(shape, name)})
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(shape)) {
+	for _, name := range shape.names() {
 		was, now, constant := c.Columns[name].Kind, shape[name], n.Compared[name]
 		isWider := was == Date && now == DateTime && constant == ""
 		switch {
 		case now == "":
 		case was != "" && was != now && !isWider && c.reads(n, name):
 			issues = append(issues, Issue{Fault: Retyped, Column: name, Was: was, Now: now})
-		case was == "" && constant != "" && neverEquals(now, constant):
+		case was == "" && constant != "" && neverEquals(now, constant) && !slices.Contains(n.Optional, name):
 			issues = append(issues, Issue{Fault: Incomparable, Column: name, Was: constant, Now: now})
 		}
 	}
@@ -112,14 +113,14 @@ func (c *Contract) hasStandIn(n *Needs, r Rename) bool {
 			other = earlier.From
 		}
 		isPair := earlier.From == r.From || earlier.To == r.From
-		isLackingToo := slices.Contains(c.Renames, Rename{From: other, To: r.To})
+		isLackingToo := slices.ContainsFunc(c.Renames, func(x Rename) bool { return x.From == other && x.To == r.To })
 		return isPair && other != r.To && c.isKnownToUse(n, other) && !isLackingToo
 	})
 }
 
 // misses reports whether the step needs a column that a shape lacks.
 func (c *Contract) misses(n *Needs, shape Shape, column string) bool {
-	isReplaced := func(r Rename) bool { return r.From == column && shape.has(r.To) }
+	isReplaced := func(r Rename) bool { return r.From == column && shape.has(r.To) && !r.Settled }
 	isFormerName := func(r Rename) bool { return r.To == column && shape.has(r.From) && n.names(r.From) }
 	switch {
 	case slices.ContainsFunc(c.Renames, isReplaced): // the rename has its own issue
@@ -162,6 +163,13 @@ func (c *Contract) watches(n *Needs, shape Shape) (watches []Watch) {
 	}
 	if n.Protects {
 		add(n.Masks[0])
+		names := slices.Clone(n.Masks)
+		for _, r := range c.Renames { // an accepted rename must not end the protection
+			if r.Certain && !r.Settled && slices.Contains(names, r.From) {
+				names = append(names, r.To)
+				add(r.To)
+			}
+		}
 		return watches
 	}
 	for _, r := range c.Renames {

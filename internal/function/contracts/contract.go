@@ -1,7 +1,6 @@
 package contracts
 
 import (
-	"maps"
 	"slices"
 )
 
@@ -18,9 +17,14 @@ type Contract struct {
 	// any column, because it drops rows or gets raw records.
 	Changes []string `json:"changes,omitempty"`
 	Opaque  bool     `json:"opaque,omitempty"`
+	// Inherited are the Changes under the table's former names.
+	Inherited []string `json:"inherited,omitempty"`
+	// Renames are those that the source has announced.
 	Renames []Rename `json:"renames,omitempty"`
 	// Appeared is true if the table is newer than its source.
 	Appeared bool `json:"appeared,omitempty"`
+	// Unrelated is true if the table, with its latest columns, has been found to be no twin.
+	Unrelated bool `json:"unrelated,omitempty"`
 	// Former is the name under which the step has got the table, before a rename.
 	Former Table `json:"former,omitzero"`
 	// Pending has the issues for which the table waits. Retired means that an edit has removed the step.
@@ -43,16 +47,21 @@ type Column struct {
 	Since int `json:"since,omitempty"`
 }
 
-func (c *Contract) clone() *Contract {
-	out := *c
-	out.Columns, out.Changes, out.Renames = maps.Clone(c.Columns), slices.Clone(c.Changes), slices.Clone(c.Renames)
-	return &out
+func (c *Contract) table() Table { return Table{c.Table, c.Topic} }
+
+// shape returns all columns that have passed.
+func (c *Contract) shape() Shape {
+	shape := Shape{}
+	for name, column := range c.Columns {
+		shape[name] = column.Kind
+	}
+	return shape
 }
 
 // reads reports whether the step's results depend on the type of a column.
 func (c *Contract) reads(n *Needs, column string) bool {
 	usesAll := n.ReadsAll || c.Opaque && !n.Declares
-	return usesAll || slices.Contains(n.Reads, column) || slices.Contains(c.Changes, column)
+	return usesAll || slices.Contains(n.Reads, column) || c.hasChanged(column)
 }
 
 // uses reports whether a column is part of the contract.
@@ -62,7 +71,11 @@ func (c *Contract) uses(n *Needs, column string) bool {
 
 // isKnownToUse is uses without the assumption that the step uses all columns.
 func (c *Contract) isKnownToUse(n *Needs, column string) bool {
-	return n.names(column) || slices.Contains(c.Changes, column)
+	return n.names(column) || c.hasChanged(column)
+}
+
+func (c *Contract) hasChanged(column string) bool {
+	return slices.Contains(c.Changes, column) || slices.Contains(c.Inherited, column)
 }
 
 // mayHold reports whether a column is part of the contract, or may have the values of one that is.
@@ -116,6 +129,10 @@ func (c *Contract) admit(n *Needs, shape Shape) (changed bool) {
 func (c *Contract) addRenames(n *Needs, renames []Rename) (changed bool) {
 	for _, r := range renames {
 		matters := r.Certain || r.From == AnyColumn || c.uses(n, r.From)
+		if r.Optional { // it says little, so it counts only for a mask
+			matters = slices.Contains(n.Masks, r.From) || slices.Contains(c.Changes, r.From)
+		}
+		r.Optional = false
 		if matters && !slices.Contains(c.Renames, r) {
 			c.Renames, changed = append(c.Renames, r), true
 		}

@@ -37,6 +37,9 @@ func (s *story) edit(mapping string) {
 func (s *story) store(notes []connectors.Note) error {
 	for _, note := range notes {
 		s.notes[note.Name] = note.Value
+		if note.Value == nil {
+			delete(s.notes, note.Name)
+		}
 	}
 	return nil
 }
@@ -149,6 +152,19 @@ func TestCheck(t *testing.T) {
 		"twin of a held table": {
 			mask, "users id email a b", "+new id mail a b => twin", "users id email c<a d<b", "+newer id mail a b => twin",
 		},
+		"usual columns": {
+			mask, "users id email created:instant updated:instant", "+posts id title created:instant updated:instant",
+			"+users_new id mail created:instant updated:instant => missing",
+		},
+		"function and a new name": {
+			"", "users id email", "learn email", "users_2<users id email => watch:email", "+users_3 id email => watch:email",
+			"users_2 id => missing", "drops", "users_4<users id email => bypasses",
+		},
+		"edit of an optional filter": {
+			"!has(row.a) || row.a != 1", "users a:number", "users_2 a:text", "users a:boolean => retyped",
+			"edit !has(row.a) || row.a != 2", "users a:boolean => retyped",
+		},
+		"settled rename":         {filter, "users tel", "users fax<tel", "users fax tel", `edit row.without("tel")`, "users fax tel"},
 		"twin in two statements": {mask, "users id email", "+new id", "new id email => twin"},
 		"twin of a filtered one": {filter, "users id deleted:number", "+part id deleted:number => twin"},
 		"twin after an edit":     {mask, "users id email", "+part id email => twin", "edit " + mask + `.without("x")`, "part id email => twin"},
@@ -247,7 +263,6 @@ func FuzzParsePolicy(f *testing.F) {
 		var steps []Step
 		if rules, err := ParsePolicy(text); err == nil {
 			rules.IsRemoved("s.users")
-			rules.IsCovered("s.users", nil)
 			for _, use := range rules.Later {
 				steps = append(steps, rules.StepOf(use))
 			}

@@ -118,8 +118,8 @@ func Advice(code connectors.Code, pipeline, table string) string {
 	accept := shell.Command("millrace pipeline accept", pipeline, table)
 	switch code { //nolint:exhaustive // the other codes are no holds
 	case connectors.CodeContractBroken:
-		return "The table's changes wait. Change the step, so that it fits the table. If a change of the step has not " +
-			"ended the wait, or the step needs none, run " + accept
+		return "The table's changes wait. Adapt the step, and any entry of protect, to the table. If the steps are " +
+			"right as they are, or you have deployed a corrected function, run " + accept
 	case connectors.CodeTableUncovered:
 		return "The table's changes wait. Add it to the step's tables, or leave it out with " +
 			shell.Command("millrace pipeline table remove", pipeline, table) + "\nTo copy it as it is, run " + accept

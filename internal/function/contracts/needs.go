@@ -17,6 +17,7 @@ func OfMapping(text string, listsTables, onRows bool) Needs {
 	u := exprcolumns.Analyze(text)
 	n := Needs{
 		Reads: u.Read, ReadsAll: u.UsesAll && onRows || u.EditsUnnamed, Masks: u.Written(), Names: u.Mentions,
+		Optional: u.Optional, Filters: u.Drops || u.BuildsOnlyFromColumn,
 		Projects: u.BuildsRow && onRows && !u.BuildsOnlyFromColumn,
 		ByTable:  u.Uses("table", "topic") || slices.Contains(u.Mentions, "table") && !onRows,
 	}
@@ -44,7 +45,7 @@ func overwritesByWith(u exprcolumns.Usage) bool {
 // OfCondition returns the needs of a target's when. Tables that bypass it do not reach that target.
 func OfCondition(text string) Needs {
 	u := exprcolumns.Analyze(text)
-	n := Needs{Reads: u.Read}
+	n := Needs{Reads: u.Read, Optional: u.Optional}
 	if !u.Uses("table", "schema") {
 		n.Compared = comparedKinds(u)
 	}
@@ -56,10 +57,9 @@ func OfFunction(declared []string) Needs {
 	return Needs{Reads: declared, Declares: len(declared) > 0, Learns: true, Hides: true}
 }
 
-// comparedKinds leaves out the optional columns, which can have another meaning in each table.
 func comparedKinds(u exprcolumns.Usage) map[string]Kind {
 	kinds := map[string]Kind{}
-	for _, name := range u.Required {
+	for _, name := range u.Read {
 		if kind := kindOfConstants(u.Compared[name]); kind != "" {
 			kinds[name] = kind
 		}

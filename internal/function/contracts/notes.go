@@ -52,7 +52,7 @@ func (b *Book) Restore(notes map[string]json.RawMessage) error {
 		return err
 	}
 	for _, c := range stored {
-		if c.Host == b.host && b.contracts[c.Key] == nil {
+		if _, isChanged := b.unsaved[c.Key]; c.Host == b.host && b.contracts[c.Key] == nil && !isChanged {
 			b.add(c)
 		}
 	}
@@ -72,7 +72,11 @@ func (b *Book) Save(store func([]connectors.Note) error) error {
 	}
 	var notes []connectors.Note
 	for key, c := range b.unsaved {
-		notes = append(notes, noteOf(contractPrefix, key, c))
+		note := noteOf(contractPrefix, key, c)
+		if c == nil {
+			note.Value = nil
+		}
+		notes = append(notes, note)
 	}
 	if err := store(notes); err != nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -33,10 +32,11 @@ type Use struct {
 // TemplateStep is the Use.Step of a target's templates.
 const TemplateStep = "template"
 
-// Cover is a step that uses some columns of its tables. Without Columns, it is a function.
+// Cover is a mapping with the columns that it masks, and those by which it may filter.
 type Cover struct {
 	Tables  string   `json:"tables,omitempty"`
-	Columns []string `json:"columns,omitempty"`
+	Masks   []string `json:"masks,omitempty"`
+	Filters []string `json:"filters,omitempty"`
 }
 
 // Rules is a compiled Policy.
@@ -90,23 +90,7 @@ func (r *Rules) StepOf(use Use) Step {
 
 // IsRemoved reports whether a table is no longer part of the pipeline.
 func (r *Rules) IsRemoved(table string) bool {
-	return !r.Matches(r.Included, table) || r.Excluded != "" && r.Matches(r.Excluded, table)
-}
-
-// IsCovered implements Step.IsCoveredElsewhere. A function counts only if it lists its tables.
-func (r *Rules) IsCovered(table string, columns []string) bool {
-	var covered []string
-	for _, cover := range r.Covers {
-		if !r.Matches(cover.Tables, table) {
-			continue
-		}
-		if cover.Tables != "" && (len(cover.Columns) == 0 || len(columns) == 0) {
-			return true
-		}
-		covered = append(covered, cover.Columns...)
-	}
-	isOpen := func(column string) bool { return !slices.Contains(covered, column) }
-	return len(columns) > 0 && !slices.ContainsFunc(columns, isOpen)
+	return table != "" && (!r.Matches(r.Included, table) || r.Excluded != "" && r.Matches(r.Excluded, table))
 }
 
 // Protection is an entry of protect. A list of them is the JSON in a config key.

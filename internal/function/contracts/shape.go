@@ -1,6 +1,7 @@
 package contracts
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/millrace/millrace/connectors/record"
@@ -51,6 +52,8 @@ func (s Shape) has(column string) bool {
 	_, found := s[column]
 	return found
 }
+
+func (s Shape) names() []string { return slices.Sorted(maps.Keys(s)) }
 
 // kindOfConstants returns the kind that all constants of an expression share, or "".
 func kindOfConstants(constants []any) Kind {

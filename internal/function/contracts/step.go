@@ -17,11 +17,15 @@ type Needs struct {
 	Projects bool     `json:"projects,omitempty"`
 	// Required are the columns that each of the step's tables must have.
 	Required []string `json:"required,omitempty"`
-	// Compared has the kind of the constants with which the step compares a column.
+	// Compared has the kind of the constants with which the step compares a column. The Optional columns
+	// can have another meaning in each table.
 	Compared map[string]Kind `json:"compared,omitempty"`
+	Optional []string        `json:"optional,omitempty"`
 	// Hides is true if the step can keep values or rows from the targets. It then also matters which
 	// tables bypass it.
 	Hides bool `json:"hides,omitempty"`
+	// Filters is true if it can drop a row.
+	Filters bool `json:"filters,omitempty"`
 	// Names are all names in an expression. They can be members of a document, and with ByTable, the
 	// tables that it treats differently.
 	Names   []string `json:"names,omitempty"`
@@ -42,6 +46,11 @@ func (n *Needs) names(column string) bool {
 	return slices.Contains(n.Reads, column) || slices.Contains(n.Masks, column)
 }
 
+// loses reports whether a shape would leave an entry of protect without any effect.
+func (n *Needs) loses(shape Shape, column string) bool {
+	return n.Protects && slices.Contains(n.Required, column) && !shape.has(column)
+}
+
 // acceptsName reports whether the config accepts a new TABLE or TABLE.COLUMN.
 func (n *Needs) acceptsName(name string) bool {
 	return slices.Contains(n.Accepted, name) || slices.Contains(n.Accepted, "*")
@@ -51,13 +60,32 @@ func (n *Needs) acceptsName(name string) bool {
 type Step struct {
 	// ID identifies the step within its connector. A function keeps it in all versions.
 	ID string
-	// Upstream identifies the steps before it. Their edits may change its input.
-	Upstream string
+	// Upstream identifies the steps before it, and Rewritten has the columns that they change. After their
+	// edit, the step takes these columns as they come.
+	Upstream  string
+	Rewritten []string
 	Needs
 	// Gets reports whether a table passes through the step.
 	Gets func(t Table) bool
-	// IsCoveredElsewhere reports whether another step takes care of some columns of a table. It may be nil.
-	IsCoveredElsewhere func(table string, columns []string) bool
+	// Rules may be nil.
+	Rules *Rules
+}
+
+// isCovered reports whether other steps do to some columns of a table what this step does: mask them,
+// or filter by them.
+func (s *Step) isCovered(table string, columns []string) bool {
+	var masked, read []string
+	for i := 0; s.Rules != nil && i < len(s.Rules.Covers); i++ {
+		if cover := &s.Rules.Covers[i]; s.Rules.Matches(cover.Tables, table) {
+			masked, read = append(masked, cover.Masks...), append(read, cover.Filters...)
+		}
+	}
+	return !slices.ContainsFunc(columns, func(name string) bool {
+		if s.Learns || slices.Contains(s.Masks, name) {
+			return !slices.Contains(masked, name)
+		}
+		return !slices.Contains(read, name)
+	})
 }
 
 // Table identifies a table in a stream.
@@ -88,6 +116,10 @@ type Rename struct {
 	To   string `json:"to"`
 	// Certain is false if the source knows only that one column has come as the other has gone.
 	Certain bool `json:"certain,omitempty"`
+	// Optional is true if records have lacked From before. It is not stored.
+	Optional bool `json:"-"`
+	// Settled is true if the rename has happened before the step's edit, and has then held no table.
+	Settled bool `json:"settled,omitempty"`
 }
 
 // AnyColumn stands for all other columns in Rename.From.

@@ -1,34 +1,64 @@
 package contracts
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strings"
 )
 
-// checkBypass adds the issue of a new table whose rows the step should get, and does not.
-func (b *Book) checkBypass(step *Step, c *Contract, s Sighting, v *Verdict) {
+// A twin is a new table with the columns of one that a step masks or filters, its original: a detached
+// partition, a backup, or the next version of the table. No source says where a table's rows come from,
+// so the columns must decide.
+
+// checkNewTable adds the issues and watches of a table that has appeared or was renamed.
+func (b *Book) checkNewTable(step *Step, c *Contract, s Sighting, v *Verdict) {
 	if c.Former.Name != "" && isBypassed(step, c.Former, s.Table) {
-		if step.Protects && s.Shape.has(step.Masks[0]) {
-			v.Watches = append(v.Watches, Watch{Column: step.Masks[0], Issue: Issue{Fault: Bypasses, Other: c.Former.Name}})
-		} else if !isCoveredElsewhere(step, s, b.usedColumns(step, c.Former.Name, s.Shape)) {
-			v.Issues = append(v.Issues, Issue{Fault: Bypasses, Other: c.Former.Name})
-		}
+		b.holdBypassing(step, s, Issue{Fault: Bypasses, Other: c.Former.Name}, v)
 		return
 	}
-	if s.Shape == nil || step.Gets(s.Table) && !step.ByTable {
+	if c.Former.Name != "" && step.Learns {
+		b.doubtFunction(step, c, s, Issue{Fault: Bypasses, Other: c.Former.Name}, v)
+		return
+	}
+	if s.Shape == nil || c.Unrelated && slices.Equal(c.Latest, s.Shape.names()) {
 		return
 	}
 	original, isFound := b.findOriginal(step, s)
-	used := b.usedColumns(step, original, s.Shape)
-	issue := Issue{Fault: Twin, Other: original}
-	if original == "" && len(used) > 0 {
-		issue.Column = used[0]
+	if c.Unrelated == isFound {
+		c.Unrelated = !isFound
+		b.touch(c)
 	}
-	isDocument := len(used) == 1 && s.Shape[used[0]] == JSON
+	issue := Issue{Fault: Twin}
 	switch {
-	case !isFound || isCoveredElsewhere(step, s, used):
+	case !isFound:
+	case original == nil:
+		issue.Column = step.Masks[slices.IndexFunc(step.Masks, s.Shape.has)]
+		b.holdBypassing(step, s, issue, v)
+	case !step.Gets(s.Table) || isBypassed(step, original.table(), s.Table):
+		issue.Other = original.Table
+		b.holdBypassing(step, s, issue, v)
+	case len(b.usedColumns(step, original.Table, s.Shape)) == 0: // the step gets it, and finds nothing to do
+		for _, name := range b.usedColumns(step, original.Table, original.shape()) {
+			if missing := (Issue{Fault: Missing, Column: name}); !slices.Contains(v.Issues, missing) {
+				v.Issues = append(v.Issues, missing)
+			}
+		}
+	case step.Learns:
+		issue.Other = original.Table
+		b.doubtFunction(step, c, s, issue, v)
+	}
+}
+
+// holdBypassing holds a table that the step does not get, unless another step or its values show that
+// this is safe.
+func (b *Book) holdBypassing(step *Step, s Sighting, issue Issue, v *Verdict) {
+	used := b.usedColumns(step, issue.Other, s.Shape)
+	isDocument := issue.Fault == Twin && len(used) == 1 && s.Shape[used[0]] == JSON
+	switch {
 	case step.Protects && len(used) > 0:
 		v.Watches = append(v.Watches, Watch{Column: used[0], Issue: issue})
+	case !step.Protects && len(used) > 0 && step.isCovered(s.Name, used):
 	case isDocument && len(step.Names) > 1: // all collections have the same columns
 		members := slices.DeleteFunc(slices.Clone(step.Names), func(name string) bool { return name == used[0] })
 		v.Watches = append(v.Watches, Watch{Column: used[0], Members: members, Issue: issue})
@@ -37,41 +67,54 @@ func (b *Book) checkBypass(step *Step, c *Contract, s Sighting, v *Verdict) {
 	}
 }
 
+// doubtFunction checks a table that a function gets under a new name. The function may test that name, so
+// it must show that it still changes the original's columns.
+func (b *Book) doubtFunction(step *Step, c *Contract, s Sighting, issue Issue, v *Verdict) {
+	original := b.contracts[Key{b.host, step.ID, issue.Other}]
+	switch {
+	case c.isWaived(&step.Needs, issue):
+	case original == nil || len(original.Columns) == 0 || original.Opaque || step.OnlyRenames:
+		if issue.Fault == Bypasses { // no value shows whether it still filters
+			v.Issues = append(v.Issues, issue)
+		}
+	default:
+		for _, name := range slices.Concat(original.Changes, original.Inherited) {
+			if s.Shape.has(name) && !slices.Contains(c.Changes, name) {
+				v.Watches = append(v.Watches, Watch{Column: name, Issue: issue, UntilChanged: true})
+			}
+		}
+	}
+}
+
 // isBypassed reports whether a step that does something to one table leaves another alone.
 func isBypassed(step *Step, original, other Table) bool {
 	isNamed := func(t Table) bool { return slices.Contains(step.Names, shortName(t.Name)) }
-	if !step.Gets(original) || original.Name == other.Name {
+	if original.Name == other.Name || !step.Gets(original) {
 		return false
 	}
-	return !step.Gets(other) || step.ByTable && isNamed(original) && !isNamed(other)
+	return step.ByTable && isNamed(original) && !isNamed(other) || !step.Gets(other)
 }
 
-func isCoveredElsewhere(step *Step, s Sighting, columns []string) bool {
-	return !step.Protects && step.IsCoveredElsewhere != nil && step.IsCoveredElsewhere(s.Name, columns)
-}
-
-// findOriginal returns the step's table of which a shape is a twin. The name is empty if the step has
-// got no table yet, as after an upgrade. One of its masked columns is then enough.
-func (b *Book) findOriginal(step *Step, s Sighting) (original string, isFound bool) {
-	knowsTables := false
+// findOriginal returns the contract of a shape's original. If the step has got no table yet, as after an
+// upgrade, one of its masked columns is enough, and the contract is nil.
+func (b *Book) findOriginal(step *Step, s Sighting) (original *Contract, isFound bool) {
+	knowsTables, gets := false, step.Gets(s.Table)
 	for _, c := range b.described {
-		isCopy := c.Step == step.ID && c.Table != s.Name && c.isHeldAsWhole() && !step.Gets(s.Table)
-		if !isCopy && !isBypassed(step, Table{c.Table, c.Topic}, s.Table) {
+		own := b.contracts[Key{b.host, step.ID, c.Table}]
+		if c.Table == s.Name || own != nil && own != c && len(own.Columns) > 0 {
 			continue
 		}
-		knowsTables = knowsTables || !isCopy
-		if own := b.contracts[Key{b.host, step.ID, c.Table}]; own != nil && len(own.Columns) > 0 && own != c {
-			continue
+		isHeldCopy := c == own && !gets && c.isHeldAsWhole()
+		isBetter := original == nil || c.Table < original.Table
+		if isBetter && c.isOriginalOf(&step.Needs, s) && (isHeldCopy || step.Gets(c.table())) {
+			original = c
 		}
-		isTwin := c.isTwin(&step.Needs, s.Shape, c.Latest) || c.isTwin(&step.Needs, s.Shape, slices.Collect(maps.Keys(c.Columns)))
-		if isTwin && (original == "" || c.Table < original) {
-			original = c.Table
-		}
+		knowsTables = knowsTables || !isHeldCopy && step.Gets(c.table())
 	}
-	if original == "" && !knowsTables && !step.Gets(s.Table) {
-		return "", slices.ContainsFunc(step.Masks, s.Shape.has)
+	if original == nil && !knowsTables && !gets {
+		return nil, slices.ContainsFunc(step.Masks, s.Shape.has)
 	}
-	return original, original != ""
+	return original, original != nil
 }
 
 // usedColumns returns the columns of a shape that the step is known to use in a table.
@@ -80,37 +123,69 @@ func (b *Book) usedColumns(step *Step, table string, shape Shape) []string {
 	if c == nil {
 		c = &Contract{}
 	}
-	isUnused := func(name string) bool { return !c.isKnownToUse(&step.Needs, name) }
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(shape)), isUnused)
+	return slices.DeleteFunc(shape.names(), func(name string) bool { return !c.isKnownToUse(&step.Needs, name) })
 }
 
-// otherColumnsMin is the number of further columns that make a twin of a table without the step's columns.
-const otherColumnsMin = 3
+// likeness counts the columns of a table that a shape also has. Nearly all tables have an id and some
+// times, so only the other columns are telling.
+type likeness struct {
+	used, sharedUsed, others, sharedOthers int
+	telling, sharedTelling                 int
+}
 
-// isTwin reports whether a shape could be a copy, a part or a later version of the contract's table,
-// when that has had some columns.
-func (c *Contract) isTwin(n *Needs, shape Shape, columns []string) bool {
-	shared, sharedUsed, used := 0, 0, 0
-	for _, name := range columns {
-		isUsed := c.mayHold(n, name)
-		if isUsed {
-			used++
-		}
+func isTellingColumn(name string, kind Kind) bool {
+	return !strings.EqualFold(name, "id") && kind != Instant && kind != DateTime
+}
+
+func (c *Contract) likenessOf(n *Needs, shape Shape, columns []string) (l likeness) {
+	count := func(all, shared *int, name string) {
+		*all++
 		if shape.has(name) {
-			shared++
-		}
-		if isUsed && shape.has(name) {
-			sharedUsed++
+			*shared++
 		}
 	}
-	isMostOf := func(count int) bool { return 4*shared >= 3*count }
-	switch others := len(columns) - used; {
+	for _, name := range columns {
+		if c.mayHold(n, name) {
+			count(&l.used, &l.sharedUsed, name)
+		} else {
+			count(&l.others, &l.sharedOthers, name)
+		}
+		if isTellingColumn(name, cmp.Or(shape[name], c.Columns[name].Kind)) {
+			count(&l.telling, &l.sharedTelling, name)
+		}
+	}
+	return l
+}
+
+// isOriginalOf reports whether a table could be a copy, a part or a later version of the contract's.
+func (c *Contract) isOriginalOf(n *Needs, s Sighting) bool {
+	if c.resembles(n, s, c.Latest) {
+		return true
+	}
+	return len(c.Pending)+len(c.Renames) > 0 && c.resembles(n, s, slices.Collect(maps.Keys(c.Columns)))
+}
+
+// resembles is isOriginalOf for some of the columns that the table has had.
+func (c *Contract) resembles(n *Needs, s Sighting, columns []string) bool {
+	l := c.likenessOf(n, s.Shape, columns)
+	shared, ownTelling := l.sharedUsed+l.sharedOthers, 0
+	for name, kind := range s.Shape {
+		if isTellingColumn(name, kind) {
+			ownTelling++
+		}
+	}
+	isMostOf := func(count int) bool { return l.sharedTelling > 0 && 4*l.sharedTelling >= 3*count }
+	switch {
+	case shared == 0:
+		return false
 	case c.isHeldAsWhole(): // the step does not know which of its columns matter
-		return isMostOf(max(len(shape), len(columns)))
-	case sharedUsed == 0: // the copy may have renamed them
-		return used > 0 && shared == others && others >= otherColumnsMin && len(shape) > shared
-	case others == 0 && shared == 1 && len(columns) > 1: // nearly all tables have an id
+		return isMostOf(max(ownTelling, l.telling))
+	case l.sharedUsed > 0:
+		return isMostOf(min(ownTelling, l.telling)) || shared == len(columns) && shared == len(s.Shape)
+	case l.used == 0 || l.sharedOthers < l.others || len(s.Shape) == shared:
 		return false
 	}
-	return isMostOf(min(len(shape), len(columns)))
+	// It has all other columns, and further ones, which may be the step's under new names.
+	isNamesake := strings.Contains(shortName(s.Name), shortName(c.Table))
+	return l.sharedTelling > 1 || len(s.Shape) == len(columns) && isNamesake
 }

@@ -20,6 +20,8 @@ type Watch struct {
 	Members []string
 	// Issue is that of a twin whose value passes unchanged. It is zero for other tables.
 	Issue Issue
+	// UntilChanged ends the watch when the function has changed the column for the first time.
+	UntilChanged bool
 }
 
 // InHeaders is the Issue.Other of a value in a message's key or headers.
