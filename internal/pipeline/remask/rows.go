@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // action is what happens to a stored value.
@@ -88,7 +89,7 @@ func (u *upgrade) isNewlyProtected(c column) bool {
 func (u *upgrade) hasMoved(table string, was *derivation) bool {
 	var names []string
 	for _, step := range u.now.policy.Steps {
-		names = append(names, mapping.Mentions(step.Mapping)...)
+		names = append(names, exprcolumns.Analyze(step.Mapping).Mentions...)
 	}
 	return slices.ContainsFunc(names, func(name string) bool { return u.now.derive(column{table, name}).id == was.id })
 }

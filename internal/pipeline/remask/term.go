@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strconv"
 
-	"cel.dev/cel-go/common"
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/parser"
 
 	"github.com/millrace/millrace/connectors/transform/mapping"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // This file cuts the part for one column out of a mapping.
@@ -50,7 +50,6 @@ type parsedMapping struct {
 	// rows is the expression that makes a row of variable. It is nil for a filter, or if isOpaque.
 	rows     ast.Expr
 	variable string
-	source   *ast.SourceInfo
 	// isOpaque means that the mapping can change any column. It certainly changes those in named.
 	isOpaque bool
 	named    []string
@@ -62,17 +61,15 @@ type parsedMapping struct {
 
 func parseMapping(text string) *parsedMapping {
 	m := &parsedMapping{text: text, variable: "row"}
-	m.named, _ = mapping.ChangedColumns(text)
+	usage := exprcolumns.Analyze(text)
+	m.named, _ = usage.Changed()
 	compiled, err := mapping.Compile(text, costMax)
 	if err == nil && compiled.IsFilter() {
 		m.filters = true
 		return m
 	}
 	if err == nil {
-		m.named = append(m.named, compiled.MaskedColumns()...)
-		p, _ := parser.NewParser(parser.EnableOptionalSyntax(true)) // the options are valid
-		tree, _ := p.Parse(common.NewTextSource(text))              // it has compiled
-		m.rows, m.source = tree.Expr(), tree.SourceInfo()
+		m.rows = exprcolumns.Parse(text)
 		if !compiled.OnRows() {
 			m.rows, m.variable = rowsOfRecord(m.rows)
 			m.seesText = true
@@ -93,7 +90,7 @@ func parseMapping(text string) *parsedMapping {
 // rowsOfRecord returns e and r of {"value": value.rows(r, e)}, or nil for another expression.
 func rowsOfRecord(record ast.Expr) (rows ast.Expr, variable string) {
 	for _, entry := range record.AsMap().Entries() {
-		name, _ := constantText(entry.AsMapEntry().Key())
+		name, _ := exprcolumns.ConstantText(entry.AsMapEntry().Key())
 		call := entry.AsMapEntry().Value().AsCall()
 		isRows := call.FunctionName() == "rows" && call.Target().AsIdent() == "value" && len(call.Args()) == 2
 		if name == "value" && isRows {
@@ -186,7 +183,8 @@ func (s *slicer) sliceEntries(object ast.Expr, column string, otherwise term) te
 			continue
 		}
 		value := entry.AsMapEntry().Value()
-		if operand, name := access(value); operand != nil && operand.AsIdent() == s.variable {
+		operand, name := exprcolumns.NamedMember(value)
+		if operand != nil && operand.AsIdent() == s.variable && value.AsCall().FunctionName() != operators.In {
 			return term{column: name}
 		}
 		t := term{column: column}
@@ -236,56 +234,27 @@ func (s *slicer) holdsForTable(condition string, t term) (holds, known bool) {
 	return action == mapping.Keep, err == nil
 }
 
-// changeVariables depend on more than a row, its table and its operation.
-var changeVariables = []string{
-	"before", "changed", "origin", "snapshot", "transaction", "commit_time", "context",
-	"value", "value_text", "headers", "topic", "partition", "offset", "timestamp",
-}
+// storedVariables are those that a stored row can give to an expression.
+var storedVariables = []string{"row", "table", "op", "keep", "drop"}
 
 // read returns the text of an expression, and adds its inputs to a term.
 func (s *slicer) read(e ast.Expr, t *term) string {
-	named := map[int64]bool{}
-	isRow := func(e ast.Expr) bool { return slices.Contains([]string{s.variable, "key", "before"}, e.AsIdent()) }
-	ast.PreOrderVisit(e, ast.NewExprVisitor(func(e ast.Expr) {
-		if operand, name := access(e); operand != nil && isRow(operand) {
-			named[operand.ID()] = true
-			t.reads = append(t.reads, name)
-		}
-		t.readsAll = t.readsAll || isRow(e) && !named[e.ID()]
-		t.isInexact = t.isInexact || t.readsAll || slices.Contains(changeVariables, e.AsIdent())
-	}))
-	text, err := parser.Unparse(e, s.source)
+	text, err := parser.Unparse(e, nil)
 	if err != nil {
 		t.isInexact = true
 		return s.text
 	}
+	// The call declares the variable. In a list, a row counts as a value, and not as the result.
+	usage := exprcolumns.Analyze("[].rows(" + s.variable + ", [" + text + "])")
+	isUnstored := func(variable string) bool { return !slices.Contains(storedVariables, variable) }
+	t.reads = append(t.reads, usage.Read...)
+	t.readsAll = t.readsAll || usage.UsesAll
+	t.isInexact = t.isInexact || t.readsAll || slices.ContainsFunc(usage.Variables, isUnstored)
 	return text
 }
 
-// access returns x and name of x.name, x.?name and x["name"], or nil.
-func access(e ast.Expr) (operand ast.Expr, name string) {
-	if e.Kind() == ast.SelectKind {
-		return e.AsSelect().Operand(), e.AsSelect().FieldName()
-	}
-	call := e.AsCall()
-	if slices.Contains([]string{operators.Index, operators.OptIndex, operators.OptSelect}, call.FunctionName()) {
-		if name, ok := constantText(call.Args()[1]); ok {
-			return call.Args()[0], name
-		}
-	}
-	return nil, ""
-}
-
-func constantText(e ast.Expr) (string, bool) {
-	if e.Kind() != ast.LiteralKind {
-		return "", false
-	}
-	text, ok := e.AsLiteral().Value().(string)
-	return text, ok
-}
-
 func (s *slicer) name(e ast.Expr) string {
-	name, ok := constantText(e)
+	name, ok := exprcolumns.ConstantText(e)
 	s.failed = s.failed || !ok
 	return name
 }
