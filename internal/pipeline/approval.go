@@ -135,6 +135,7 @@ func (s *Service) approveFirst(ctx context.Context, c *change) (_ *change, err e
 	approved, err := s.prepare(ctx, spec)
 	if err == nil {
 		approved.inheritInstalled(c.next)
+		approved.shapes = c.shapes
 	}
 	return approved, err
 }

@@ -34,6 +34,8 @@ type change struct {
 	// source stands for the shared steps.
 	stranded string
 	down     map[string]bool // the kept targets that the plan has found unavailable
+	// shapes has the tables that the plan has found.
+	shapes sourceShapes
 	// isUsersReload means that the definition stays, and all tables are loaded again.
 	isUsersReload bool
 }

@@ -141,9 +141,33 @@ func (c *change) endsEras() bool {
 // topicRange has the first offset of a topic, and the one after its last record.
 type topicRange struct{ first, end int64 }
 
+// sourceShapes has the tables of each source, by the source's name in the spec.
+type sourceShapes map[string]map[string]remask.Shape
+
+// noteShapes keeps the tables of a survey, so that readers can find former names.
+func (c *change) noteShapes(source Member, tables []connectors.SurveyedTable) {
+	isPartial := source.AsSource().Records || withoutSteps(source.Config)[transformsKey] != ""
+	shapes := map[string]remask.Shape{}
+	for _, t := range tables {
+		shape := remask.Shape{IsPartial: isPartial}
+		for i, column := range t.Table.Columns {
+			shape.Columns = append(shape.Columns, column.Name)
+			if slices.Contains(t.Table.RecordKey(), i) {
+				shape.Key = append(shape.Key, column.Name)
+			}
+		}
+		shapes[t.Table.Database+"."+t.Table.Name] = shape
+	}
+	if c.shapes == nil {
+		c.shapes = sourceShapes{}
+	}
+	c.shapes[source.Part] = shapes
+}
+
 // withEras returns the members of next with the key config.StreamMasks. ranges is nil unless the old
 // connectors have stopped. needsAll reports whether a reader has rows that its topic may have lost.
-func withEras(old, next *Pipeline, ranges map[string]topicRange, needsAll func(Member) bool) ([]Member, error) {
+func withEras(old, next *Pipeline, ranges map[string]topicRange, shapes sourceShapes, needsAll func(Member) bool,
+) ([]Member, error) {
 	histories := map[string]remask.Histories{}
 	for _, e := range inputEdits(old, next) {
 		stored, err := remask.Decode(old.member(e.reader.Name).Config[config.StreamMasks])
@@ -165,6 +189,9 @@ func withEras(old, next *Pipeline, ranges map[string]topicRange, needsAll func(M
 		}
 		if len(h.Eras) == 0 {
 			continue
+		}
+		if tables := shapes[next.chainTo(e.reader, e.topic)[0].Part]; tables != nil && e.endsEra(old, next) {
+			h.SetShapes(tables)
 		}
 		if histories[e.reader.Name] == nil {
 			histories[e.reader.Name] = remask.Histories{}
@@ -211,7 +238,7 @@ func (s *Service) closeEras(ctx context.Context, c *change, next *Pipeline) ([]M
 	if err != nil {
 		return nil, fault.New(fault.Unavailable, "Cannot find the records from before the change: %v", err)
 	}
-	return withEras(c.old, next, ranges, func(m Member) bool {
+	return withEras(c.old, next, ranges, c.shapes, func(m Member) bool {
 		if m.Role != api.RoleStep || keepsState(m.Config) {
 			return m.Role == api.RoleStep
 		}

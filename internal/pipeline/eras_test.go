@@ -39,7 +39,7 @@ func TestErasLastAsLongAsTheirRecords(t *testing.T) {
 		if c.needsStop() {
 			ranges[topic] = edit.kept
 		}
-		c.next.Members, _ = withEras(p, c.next, ranges, func(Member) bool { return false })
+		c.next.Members, _ = withEras(p, c.next, ranges, nil, func(Member) bool { return false })
 		p = c.next
 		sink := p.End("target").Config
 		h, err := remask.Decode(sink[config.StreamMasks])

@@ -51,6 +51,8 @@ type successor struct {
 	Skipped  []string         `json:"skipped,omitempty"`
 	Switched []string         `json:"switched,omitempty"`
 	Moved    []Member         `json:"moved,omitempty"`
+	// Shapes is set only for a change that ends an era.
+	Shapes sourceShapes `json:"shapes,omitempty"`
 	// Detail describes the change in the cluster's history.
 	Detail string `json:"detail"`
 }

@@ -284,6 +284,7 @@ func (p *planner) survey(ctx context.Context, m Member, plugin *connectors.Plugi
 		})
 	}
 	p.surveyed = append(p.surveyed, survey.Tables...)
+	p.noteShapes(m, survey.Tables)
 	return nil
 }
 

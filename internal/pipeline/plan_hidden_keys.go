@@ -116,6 +116,7 @@ func (p *planner) allColumnsOf(ctx context.Context, part string) (columns []stri
 		if err != nil {
 			return err
 		}
+		p.noteShapes(p.next.End(part), survey.Tables)
 		for _, t := range survey.Tables {
 			columns = append(columns, fullColumnNames(t)...)
 		}

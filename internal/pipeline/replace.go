@@ -32,7 +32,7 @@ func (s *Service) store(ctx context.Context, c *change) (err error) {
 		return s.cluster.Store(ctx, c.next, "created")
 	}
 	next := *c.next
-	next.Members, err = withEras(c.old, c.next, nil, nil)
+	next.Members, err = withEras(c.old, c.next, nil, nil, nil)
 	if err != nil {
 		return err
 	}
@@ -85,10 +85,14 @@ func (c *change) intent() *Intent {
 			after[m.Name] = running
 		}
 	}
-	return &Intent{Stage: stageStop, Before: c.old.states(), After: after, Next: &successor{
+	next := &successor{
 		Spec: c.next.Spec, ID: c.next.ID, Members: c.next.Members, Skipped: c.next.Skipped, Switched: c.switched,
 		Moved: c.moved, Detail: "changed: " + c.fields(),
-	}}
+	}
+	if c.endsEras() {
+		next.Shapes = c.shapes
+	}
+	return &Intent{Stage: stageStop, Before: c.old.states(), After: after, Next: next}
 }
 
 // successor returns the pipeline that follows the stage stop.
@@ -148,6 +152,7 @@ func (s *Service) repeatStop(ctx context.Context, p *Pipeline) (*Pipeline, error
 		return nil, fault.New(fault.Conflict, "This version of Millrace refuses the definition: %v", err)
 	}
 	c := &change{definition: d, old: p, next: p.successor(), switched: p.Intent.Next.Switched}
+	c.shapes = p.Intent.Next.Shapes
 	readsOnce := func(m Member) bool { return m.reloads() == connectors.ReloadsNever }
 	mayLoseRecords := len(c.switched) > 0 || slices.ContainsFunc(p.With(api.RoleSource), readsOnce)
 	if mayLoseRecords && p.Outdated == nil {

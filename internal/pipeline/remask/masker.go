@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
@@ -144,7 +145,9 @@ func (k *Masker) editRows(u *upgrade, label tableevent.Label, m *kafka.Fetched) 
 		if c.Op == change.Insert {
 			op = change.Insert
 		}
-		return u.editRow(storedRow{table: label.Table, op: op, key: c.Key, fields: row})
+		// The members of JSON without a schema have no order.
+		isOrdered := !slices.ContainsFunc(c.Table.Columns, func(c record.Column) bool { return c.Guessed })
+		return u.editRow(storedRow{table: label.Table, op: op, key: c.Key, fields: row, isOrdered: isOrdered})
 	})
 	if errors.Is(err, change.ErrUnreadable) && !connectors.IsRetriable(err) {
 		return byNames() // the reader fails too, but holds only this table
@@ -160,7 +163,7 @@ func (k *Masker) editRows(u *upgrade, label tableevent.Label, m *kafka.Fetched) 
 
 // editOwnJSON edits the members of a JSON value as columns of a table, at any depth.
 func editOwnJSON(u *upgrade, table string, text []byte) []byte {
-	edited, ok := u.editObjects(table, text)
+	edited, ok := u.editObjects(storedRow{table: table, isDocument: true}, text)
 	row, isObject := parseObject(edited)
 	if !ok {
 		return text

@@ -34,6 +34,8 @@ type History struct {
 	Events bool `json:"events,omitempty"`
 	// Salt is part of the hash that stands in for a key, which cannot be NULL.
 	Salt string `json:"salt"`
+	// Shapes has the source's tables at the last edit that has ended an era. It may be empty.
+	Shapes map[string]Shape `json:"shapes,omitempty"`
 }
 
 // Era is a range of records that one policy has made.

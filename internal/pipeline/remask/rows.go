@@ -11,7 +11,6 @@ import (
 
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/format/change"
-	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // action is what happens to a stored value.
@@ -42,6 +41,8 @@ type upgrade struct {
 	decisions map[column]*decision
 	// parts has the upgrades for the objects of joins.
 	parts map[[2]*route]*upgrade
+	// masked is nil before the first call of maskedTables.
+	masked []maskedTable
 }
 
 func newUpgrade(h *History, era *Era, resolve Resolver) *upgrade {
@@ -55,6 +56,7 @@ func newUpgrade(h *History, era *Era, resolve Resolver) *upgrade {
 
 func (u *upgrade) between(was, now *route) *upgrade {
 	next := *u
+	next.masked = nil
 	next.was, next.now, next.decisions, next.parts = was, now, map[column]*decision{}, map[[2]*route]*upgrade{}
 	return &next
 }
@@ -87,11 +89,9 @@ func (u *upgrade) isNewlyProtected(c column) bool {
 
 // hasMoved reports whether the present policy has the same values under another name.
 func (u *upgrade) hasMoved(table string, was *derivation) bool {
-	var names []string
-	for _, step := range u.now.policy.Steps {
-		names = append(names, exprcolumns.Analyze(step.Mapping).Mentions...)
-	}
-	return slices.ContainsFunc(names, func(name string) bool { return u.now.derive(column{table, name}).id == was.id })
+	return slices.ContainsFunc(u.now.mentions(), func(name string) bool {
+		return u.now.derive(column{table, name}).id == was.id
+	})
 }
 
 // showsHiddenOrigin reports whether a former step has made a column of another one that is hidden now.
@@ -107,15 +107,21 @@ type storedRow struct {
 	table, op string
 	key       []string
 	fields    change.Row
+	// isOrdered means that the fields have the order of the table's columns.
+	isOrdered bool
+	// isDocument means that the fields are members of a JSON value, which need not be columns.
+	isDocument bool
 }
 
 // editRow returns the row as the present policy allows it. Unchanged fields are shared.
 func (u *upgrade) editRow(row storedRow) change.Row {
 	out := make(change.Row, 0, len(row.fields))
+	formerNames := u.formerNames(row)
 	for _, f := range row.fields {
 		d := u.decide(column{row.table, f.Name})
 		made := u.editField(row, f, d)
-		if d.isProtected && made != nil && bytes.Equal(made.Value, f.Value) {
+		isExposed := d.isProtected && bytes.Equal(made.GetValue(), f.Value) || slices.Contains(formerNames, f.Name)
+		if made != nil && isExposed {
 			made = &change.Field{Name: f.Name}
 		}
 		isLost := made.GetType() == change.Null && f.Type != change.Null
@@ -151,7 +157,7 @@ func (u *upgrade) editField(row storedRow, f *change.Field, d *decision) *change
 			return &change.Field{Name: f.Name, Type: made.Type, Value: made.Value}
 		}
 	case editMembers:
-		if value, ok := u.partUpgrade(d).editObjects(d.now.partTable, f.Value); ok {
+		if value, ok := u.partUpgrade(d).editObjects(storedRow{table: d.now.partTable}, f.Value); ok {
 			return &change.Field{Name: f.Name, Type: f.Type, Value: value}
 		}
 	case clearValue:
@@ -242,9 +248,11 @@ func (u *upgrade) partUpgrade(d *decision) *upgrade {
 }
 
 // editObjects edits the rows of a table in the JSON of a join, which is an object or a list of them.
-func (u *upgrade) editObjects(table string, text []byte) (_ []byte, ok bool) {
+// like has their table and kind.
+func (u *upgrade) editObjects(like storedRow, text []byte) (_ []byte, ok bool) {
 	if row, ok := parseObject(text); ok {
-		edited := u.editRow(storedRow{table: table, op: change.Update, fields: row})
+		like.op, like.fields = change.Update, row
+		edited := u.editRow(like)
 		if slices.Equal(edited, row) {
 			return text, true
 		}
@@ -256,7 +264,7 @@ func (u *upgrade) editObjects(table string, text []byte) (_ []byte, ok bool) {
 	}
 	items := make([][]byte, len(list))
 	for i := range list {
-		if items[i], ok = u.editObjects(table, list[i]); !ok {
+		if items[i], ok = u.editObjects(like, list[i]); !ok {
 			return nil, false
 		}
 	}

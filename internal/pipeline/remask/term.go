@@ -57,12 +57,19 @@ type parsedMapping struct {
 	filters bool
 	// seesText marks a mapping of messages, in which numbers and times are text.
 	seesText bool
+	// reorders means that the columns of its result can have another order.
+	reorders bool
+	mentions []string
 }
 
 func parseMapping(text string) *parsedMapping {
 	m := &parsedMapping{text: text, variable: "row"}
 	usage := exprcolumns.Analyze(text)
 	m.named, _ = usage.Changed()
+	m.mentions = usage.Mentions
+	m.reorders = usage.BuildsRow || slices.ContainsFunc(usage.Edits, func(e exprcolumns.Edit) bool {
+		return e.NewName != ""
+	})
 	compiled, err := mapping.Compile(text, costMax)
 	if err == nil && compiled.IsFilter() {
 		m.filters = true
