@@ -61,7 +61,7 @@ func (u *upgrade) maskedTables() []maskedTable {
 			continue
 		}
 		for _, name := range slices.Concat(t.Columns, mentions) {
-			if d := u.decide(column{table, name}); d.action != keepValue || d.isProtected {
+			if d := u.decide(column{table, name}); d.hides() {
 				t.hidden = append(t.hidden, namesIn(table, d.was.origins)...)
 			}
 		}

@@ -219,26 +219,44 @@ func (u *upgrade) withoutExcluded(context []byte) []byte {
 	}).AppendJSON(nil)
 }
 
-// Row is Rewrite for a row that a join has stored. masked is the LastEdit at that time, and the
-// columns in spared stay. It returns nil if the row does not change.
-func (k *Masker) Row(topic string, masked uint64, table string, row change.Row, spared []string) change.Row {
-	if k == nil || masked >= k.LastEdit(topic) {
+// Changes reports whether the present masks change one of some columns in any earlier row.
+func (k *Masker) Changes(topic, table string, columns []string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return slices.ContainsFunc(k.histories[topic].Eras, func(era Era) bool {
+		u := k.upgradeOf(topic, -1, era.Edit-1)
+		return slices.ContainsFunc(columns, func(name string) bool { return u.decide(column{table, name}).hides() })
+	})
+}
+
+// StateRow is a row that a join or sum has stored.
+type StateRow struct {
+	Table  string
+	Key    []string
+	Fields change.Row
+	// Masked is the LastEdit whose masks it has.
+	Masked uint64
+	// IsExcerpt means that it has only some of the table's columns.
+	IsExcerpt bool
+}
+
+// Row is Rewrite for a stored row, which keeps its columns. It returns nil if the row does not change.
+func (k *Masker) Row(topic string, row StateRow) change.Row {
+	if k == nil || row.Masked >= k.LastEdit(topic) {
 		return nil
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	u := k.upgradeOf(topic, -1, masked)
-	edited := u.editRow(storedRow{table: table, op: change.Update, fields: row})
-	out := make(change.Row, len(row))
-	for i, f := range row {
-		out[i] = edited.Get(f.Name)
-		if slices.Contains(spared, f.Name) {
-			out[i] = f
-		} else if out[i] == nil {
+	edited := k.upgradeOf(topic, -1, row.Masked).editRow(storedRow{
+		table: row.Table, op: change.Update, key: row.Key, fields: row.Fields, isExcerpt: row.IsExcerpt,
+	})
+	out := make(change.Row, len(row.Fields))
+	for i, f := range row.Fields {
+		if out[i] = edited.Get(f.Name); out[i] == nil {
 			out[i] = &change.Field{Name: f.Name}
 		}
 	}
-	if slices.Equal(out, row) {
+	if slices.Equal(out, row.Fields) {
 		return nil
 	}
 	return out

@@ -242,7 +242,8 @@ func TestStoredRowOfAJoin(t *testing.T) {
 	k := maskerOf(policyOf(hashEmail), policyOf(), policyOf(`row.change("email", "*")`))
 	row := change.Row{{Name: "email", Type: change.Text, Value: []byte("a@b")}}
 	for masked, want := range []string{`{"email":"` + hashOf("a@b") + `"}`, `{"email":null}`, "{}"} {
-		if got := k.Row("topic", uint64(masked), "s.t", row, nil).AppendJSON(nil); string(got) != want {
+		stored := StateRow{Table: "s.t", Fields: row, Masked: uint64(masked)}
+		if got := k.Row("topic", stored).AppendJSON(nil); string(got) != want {
 			t.Errorf("a row after edit %d becomes %s", masked, got)
 		}
 	}

@@ -32,6 +32,9 @@ type decision struct {
 	isProtected bool
 }
 
+// hides reports whether the column's stored values may change.
+func (d *decision) hides() bool { return d.action != keepValue || d.isProtected }
+
 // upgrade brings the rows of one era to the present policy.
 type upgrade struct {
 	history   *History
@@ -109,6 +112,8 @@ type storedRow struct {
 	fields    change.Row
 	// isOrdered means that the fields have the order of the table's columns.
 	isOrdered bool
+	// isExcerpt means that the change may have had further columns.
+	isExcerpt bool
 	// isDocument means that the fields are members of a JSON value, which need not be columns.
 	isDocument bool
 }
@@ -157,7 +162,7 @@ func (u *upgrade) editField(row storedRow, f *change.Field, d *decision) *change
 			return &change.Field{Name: f.Name, Type: made.Type, Value: made.Value}
 		}
 	case editMembers:
-		if value, ok := u.partUpgrade(d).editObjects(storedRow{table: d.now.partTable}, f.Value); ok {
+		if value, ok := u.partUpgrade(d).editObjects(storedRow{table: d.now.partTable, isExcerpt: true}, f.Value); ok {
 			return &change.Field{Name: f.Name, Type: f.Type, Value: value}
 		}
 	case clearValue:
@@ -180,8 +185,10 @@ func (u *upgrade) find(row storedRow, name string, wanted *derivation) (_ *chang
 		}
 	}
 	switch {
-	case wanted.isGone, u.was.derive(column{row.table, name}).exact == wanted.exact:
+	case wanted.isGone:
 		return nil, true
+	case u.was.derive(column{row.table, name}).exact == wanted.exact:
+		return nil, !row.isExcerpt
 	case wanted.formula != nil:
 		return u.compute(row, wanted.formula, row.fields.Get(name))
 	}

@@ -85,6 +85,7 @@ type aggregator struct {
 func NewAggregate(d runner.Deps, tx Transaction, config Aggregate) (pipe.Operator, error) {
 	a := &aggregator{Aggregate: config, marked: map[string]*totals{}}
 	a.rows = &input{pattern: a.Table, needs: slices.Concat(a.By, a.Sum), check: a.checkRow, apply: a.editRow}
+	a.rows.indexed, a.rows.replace = a.rows.needs, a.editRow
 	a.engine = engine{
 		deps: d, tx: tx, inputs: []*input{a.rows}, write: a.writeMarked, writeAll: a.writeGroups, announce: a.describe,
 	}

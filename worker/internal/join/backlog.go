@@ -32,6 +32,8 @@ type backlog struct {
 	isSaved bool
 	// idleSince is the time of the first commit with held changes after the last loaded row.
 	idleSince time.Time
+	// maskedKeys has the present keys of the held rows whose keys a new mask has changed.
+	maskedKeys map[string]string
 }
 
 type backlogState struct {
@@ -55,7 +57,7 @@ type heldRow struct {
 }
 
 func (b *backlog) open(g *engine) error {
-	b.g = g
+	b.g, b.maskedKeys = g, map[string]string{}
 	if stored := g.tx.Get(backlogKey); stored != nil {
 		if err := json.Unmarshal(stored, &b.backlogState); err != nil {
 			return fmt.Errorf("cannot read the state: %w", err)
@@ -219,6 +221,7 @@ func (b *backlog) release(ctx context.Context) error {
 		return err
 	}
 	b.Held, b.Releasing, b.g.unmarked = false, false, true
+	clear(b.maskedKeys)
 	b.save()
 	return b.g.Flush(ctx)
 }
@@ -240,7 +243,7 @@ func (b *backlog) consume(ctx context.Context, prefix, origin string, to audienc
 			if json.Unmarshal(entry.Value, &held) != nil {
 				return errDamaged
 			}
-			in, e, err := held.editIn(g.inputs)
+			in, e, err := b.editOf(&held)
 			if err != nil {
 				return err
 			}
@@ -254,22 +257,29 @@ func (b *backlog) consume(ctx context.Context, prefix, origin string, to audienc
 	return err
 }
 
-func (h *heldRow) editIn(inputs []*input) (in *input, e *edit, err error) {
-	at := slices.IndexFunc(inputs, func(in *input) bool { return in.name == h.Input })
+func (b *backlog) editOf(h *heldRow) (in *input, e *edit, err error) {
+	at := slices.IndexFunc(b.g.inputs, func(in *input) bool { return in.name == h.Input })
 	if at < 0 {
 		return nil, nil, errDamaged
 	}
-	e = &edit{key: string(h.Key), stored: h.Row}
-	err = inputs[at].readOld(e)
-	if err == nil {
-		e.row, _, err = inputs[at].readRow(h.Row)
+	in = b.g.inputs[at]
+	row, isStale, err := in.readRow(h.Row)
+	if err != nil {
+		return nil, nil, err
 	}
-	return inputs[at], e, err
+	e = &edit{row: row, stored: h.Row}
+	heldKey := stateKey(in.name, string(h.Key))
+	if isStale {
+		e.stored = in.stale.encode(h.Row, row)
+		b.maskedKeys[heldKey] = in.keyText(row, in.key) // a later delete has only the key's text
+	}
+	e.key = cmp.Or(b.maskedKeys[heldKey], string(h.Key))
+	return in, e, in.readOld(e)
 }
 
 func (b *backlog) rewind(ctx context.Context, in *input, held *heldRow, e *edit) error {
 	if key := stateKey(finalPrefix, in.name, e.key); b.g.tx.Get(key) == nil {
-		b.put(key, heldRow{Input: in.name, Key: held.Key, Row: b.g.tx.Get(stateKey("r", in.name, e.key))})
+		b.put(key, heldRow{Input: in.name, Key: []byte(e.key), Row: b.g.tx.Get(stateKey("r", in.name, e.key))})
 	}
 	return restoreRow(ctx, in, held, e)
 }

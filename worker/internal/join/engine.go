@@ -106,7 +106,7 @@ func (g *engine) open() (err error) {
 		}
 		g.report(in)
 	}
-	if err := cmp.Or(g.ledger.load(g.tx), g.backlog.open(g)); err != nil {
+	if err := cmp.Or(g.ledger.load(g.tx), g.backlog.open(g), g.openStaleRows()); err != nil {
 		return err
 	}
 	if g.reader, err = change.NewCodec(g.deps.Converters); err == nil {
@@ -176,7 +176,9 @@ func (g *engine) inputsOf(topic string, label tableevent.Label, stream bool) ([]
 
 // Process implements pipe.Operator. The other tables of a stream pass unchanged.
 func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err error) {
-	g.stale.noteInput(g.tx, m.Offset)
+	if err := g.stale.noteInput(ctx, g, m.Offset); err != nil {
+		return nil, err
+	}
 	label, stream := tableevent.StreamOf(m)
 	if !stream {
 		label.Topic = m.Topic

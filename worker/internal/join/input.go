@@ -28,9 +28,13 @@ type input struct {
 	// apply must call store once, and mark the results that the edit changes.
 	apply func(context.Context, *edit) error
 
-	// stale is nil unless a new mask applies to the stored rows. It spares the columns in matched.
-	stale   *staleRows
-	matched []string
+	// replace is apply for a silent audience, without a later reload of the results.
+	replace func(context.Context, *edit) error
+
+	// stale is nil unless a new mask applies to the stored rows.
+	stale *staleRows
+	// indexed has the columns besides the key from which the operator derives further state.
+	indexed []string
 
 	shape shape
 	key   []string // the names of the primary key's columns, sorted

@@ -66,7 +66,7 @@ type joiner struct {
 // New returns the operator that extends the rows of a root table.
 func New(d runner.Deps, tx Transaction, root *regexp.Regexp, parts []Part) (pipe.Operator, error) {
 	j := &joiner{edits: map[string]*edit{}, oldResults: map[string]change.Row{}}
-	j.root = &input{pattern: root, whole: true, apply: j.editRoot}
+	j.root = &input{pattern: root, whole: true, apply: j.editRoot, replace: j.editRoot}
 	j.engine = engine{
 		deps: d, tx: tx, inputs: []*input{j.root}, replaced: j.root,
 		write: j.writeMarked, writeAll: j.writeRoots, announce: j.describe,
@@ -75,16 +75,14 @@ func New(d runner.Deps, tx Transaction, root *regexp.Regexp, parts []Part) (pipe
 		p := &part{Part: config, cache: map[string]match{}}
 		in := &input{
 			name: p.Name, pattern: p.Table, needs: slices.Concat(p.On, p.Columns), whole: len(p.Columns) == 0,
-			matched: p.On, apply: func(ctx context.Context, e *edit) error { return j.editPart(ctx, p, e) },
+			indexed: p.On, replace: p.replaceRow,
+			apply: func(ctx context.Context, e *edit) error { return j.editPart(ctx, p, e) },
 		}
 		p.rows, p.roots = index{in, p.Name, p.On}, index{j.root, "." + p.Name, p.RootOn}
 		j.root.needs = append(j.root.needs, p.RootOn...)
 		j.parts, j.inputs = append(j.parts, p), append(j.inputs, in)
 	}
-	j.root.matched = j.root.needs
-	if err := j.openStaleRows(); err != nil {
-		return nil, err
-	}
+	j.root.indexed = j.root.needs
 	return j, j.open()
 }
 
@@ -160,6 +158,13 @@ func (j *joiner) editPart(ctx context.Context, p *part, e *edit) error {
 	if len(j.marked) >= 5*chunkRows {
 		return j.tx.Checkpoint(ctx)
 	}
+	return nil
+}
+
+func (p *part) replaceRow(_ context.Context, e *edit) error {
+	p.rows.store(e)
+	p.rows.update(e)
+	p.clearCache()
 	return nil
 }
 

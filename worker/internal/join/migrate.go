@@ -80,8 +80,9 @@ func (g *engine) migrate(ctx context.Context, in *input, t *record.Table, column
 	return in.eachRow(ctx, func(e *edit, stored []byte) error {
 		e.row = m.apply(e.old)
 		partition, offset := placeOf(stored)
-		unmasked, _ := decodeRow(stored) // eachRow has decoded it. Its place says which masks it has
-		e.stored = encodeRow(partition, offset, m.apply(unmasked))
+		// eachRow has decoded it. Its place and trailer say which masks it has.
+		unmasked, trailer, _ := splitRow(stored)
+		e.stored = append(encodeRow(partition, offset, m.apply(unmasked)), trailer...)
 		if in == g.replaced && in.shape.Stream { // the sinks get the event, and change their tables themselves
 			in.store(e)
 			return nil

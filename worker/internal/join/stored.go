@@ -37,11 +37,17 @@ var errDamaged = connectors.WithCode(
 
 // decodeRow returns nil for nil. The values share the memory of stored.
 func decodeRow(stored []byte) (change.Row, error) {
+	row, _, err := splitRow(stored)
+	return row, err
+}
+
+// splitRow is decodeRow that also returns the bytes behind the fields. Only masks.go writes any.
+func splitRow(stored []byte) (_ change.Row, trailer []byte, _ error) {
 	if stored == nil {
-		return nil, nil
+		return nil, nil, nil
 	}
 	if len(stored) < placeBytes+2 {
-		return nil, errDamaged
+		return nil, nil, errDamaged
 	}
 	count, rest := binary.BigEndian.Uint16(stored[placeBytes:]), stored[placeBytes+2:]
 	fields, row := make([]change.Field, count), make(change.Row, count)
@@ -49,13 +55,13 @@ func decodeRow(stored []byte) (change.Row, error) {
 		var n int
 		f := &fields[i]
 		if f.Name, n = protowire.ConsumeString(rest); n < 0 || n == len(rest) {
-			return nil, errDamaged
+			return nil, nil, errDamaged
 		}
 		f.Type, rest = transformv1.Type(rest[n]), rest[n+1:]
 		if f.Value, n = protowire.ConsumeBytes(rest); n < 0 {
-			return nil, errDamaged
+			return nil, nil, errDamaged
 		}
 		row[i], rest = f, rest[n:]
 	}
-	return row, nil
+	return row, rest, nil
 }
