@@ -273,6 +273,7 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 		},
 	}
 	s.Contracts = v.String(config.StreamContracts)
+	s.Masks = remask.New(v.String(config.StreamMasks), resolveMapping)
 	if p.Kind != connectors.KindSink && !v.IsSet(config.Linger) {
 		s.Linger = v.Duration(config.LingerOverride)
 	}
@@ -300,7 +301,6 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 		}
 		s.Group = d.Kafka.Names.Group(d.Connector, v.String(config.GroupOverride))
 		s.FromLatest = v.String(config.OffsetReset) == "latest"
-		s.Masks = remask.New(v.String(config.StreamMasks), resolveMapping)
 	}
 	if p.Kind == connectors.KindSink {
 		s.Late, s.Events = v.Bool(config.StreamLate), v.Bool(config.StreamEvents)

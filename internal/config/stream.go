@@ -84,14 +84,11 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 			},
 		}
 	}
-	if kind != connectors.KindSource {
-		keys = append(keys, configdef.Key{
-			Name: StreamMasks, Type: configdef.String, Default: "",
-			Doc: "Pipelines set this key at an edit. It describes the former steps, so that the connector can apply " +
-				"the present masks to earlier records.",
-		})
-	}
 	keys = append(keys, configdef.Key{
+		Name: StreamMasks, Type: configdef.String, Default: "",
+		Doc: "Pipelines set this key at an edit. It describes the former steps, so that the connector can apply " +
+			"the present masks to earlier records.",
+	}, configdef.Key{
 		Name: StreamContracts, Type: configdef.String, Default: "",
 		Doc: "Pipelines set this key. It has the tables and columns of the steps in other connectors, for the check " +
 			"of contracts.",

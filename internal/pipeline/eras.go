@@ -44,18 +44,36 @@ func inputEdits(old, next *Pipeline) (edits []inputEdit) {
 	return edits
 }
 
-// policyOf returns the policy that makes the records in a reader's topic.
-func (p *Pipeline) policyOf(reader Member, topic string) remask.Policy {
-	chain := p.chainTo(reader, topic)
-	source, writers := chain[0], chain[:len(chain)-1]
+// parkedEdits returns an entry for each source that stays, and can have parked changes. It reads these
+// as records of its own topic with a negative offset. They have passed no step yet.
+func parkedEdits(old, next *Pipeline) (edits []inputEdit) {
+	for _, m := range next.With(api.RoleSource) {
+		if former := old.member(m.Name); former.Config[config.ParkSecret] != "" {
+			edits = append(edits, inputEdit{m, m.Topic(), old.sourcePolicy(former), next.sourcePolicy(m)})
+		}
+	}
+	return edits
+}
+
+// sourcePolicy returns the part of a policy that a source applies before its steps.
+func (p *Pipeline) sourcePolicy(source Member) remask.Policy {
 	policy := remask.Policy{
-		Protect: p.Spec.Protect, Tables: p.Spec.Tables, Exclude: p.Spec.Exclude, Approved: p.Spec.Approved,
+		Tables: p.Spec.Tables, Exclude: p.Spec.Exclude, Approved: p.Spec.Approved,
 		ContextExclude: splitList(source.Config[connectors.ContextExcludeKey]),
 	}
 	if spec := p.sourceSpec(source.Name); spec != nil {
 		policy.Columns = maps.Clone(spec.Config)
 		maps.DeleteFunc(policy.Columns, func(key, _ string) bool { return !isColumnKey(key) })
 	}
+	return policy
+}
+
+// policyOf returns the policy that makes the records in a reader's topic.
+func (p *Pipeline) policyOf(reader Member, topic string) remask.Policy {
+	chain := p.chainTo(reader, topic)
+	source, writers := chain[0], chain[:len(chain)-1]
+	policy := p.sourcePolicy(source)
+	policy.Protect = p.Spec.Protect
 	for _, step := range p.Route(anySource, reader.Part) {
 		runsStep := func(m Member) bool { return m.Part == cmp.Or(step.owner, source.Part) && m.runs(step) }
 		if slices.ContainsFunc(writers, runsStep) {
@@ -135,7 +153,8 @@ func (p *Pipeline) feedsEvents(m Member) bool { return p.End(m.Part).AsTarget().
 
 // endsEras reports whether a change needs the ends of some topics, for which their writers must stop.
 func (c *change) endsEras() bool {
-	return slices.ContainsFunc(inputEdits(c.old, c.next), func(e inputEdit) bool { return e.endsEra(c.old, c.next) })
+	edits := slices.Concat(inputEdits(c.old, c.next), parkedEdits(c.old, c.next))
+	return slices.ContainsFunc(edits, func(e inputEdit) bool { return e.endsEra(c.old, c.next) })
 }
 
 // topicRange has the first offset of a topic, and the one after its last record.
@@ -169,7 +188,7 @@ func (c *change) noteShapes(source Member, tables []connectors.SurveyedTable) {
 func withEras(old, next *Pipeline, ranges map[string]topicRange, shapes sourceShapes, needsAll func(Member) bool,
 ) ([]Member, error) {
 	histories := map[string]remask.Histories{}
-	for _, e := range inputEdits(old, next) {
+	for _, e := range slices.Concat(inputEdits(old, next), parkedEdits(old, next)) {
 		stored, err := remask.Decode(old.member(e.reader.Name).Config[config.StreamMasks])
 		if err != nil {
 			return nil, err
@@ -177,7 +196,11 @@ func withEras(old, next *Pipeline, ranges map[string]topicRange, shapes sourceSh
 		h := stored[e.topic]
 		h.Now, h.Events, h.Salt = e.now, next.feedsEvents(e.reader), cmp.Or(h.Salt, cryptorand.Text())
 		if kept, isKnown := ranges[e.topic]; isKnown {
-			if e.endsEra(old, next) && kept.end > 0 {
+			isSource := e.reader.Role == api.RoleSource
+			if isSource {
+				kept = topicRange{}
+			}
+			if e.endsEra(old, next) && (kept.end > 0 || isSource) {
 				h.Eras = append(h.Eras, remask.Era{
 					Edit: nextEdit(h.Eras), Before: kept.end, Policy: e.old, Uncertain: old.Outdated != nil,
 				})
@@ -229,7 +252,7 @@ func withMasks(c settings, h remask.Histories) settings {
 // closeEras is withEras for a pipeline whose old connectors have stopped.
 func (s *Service) closeEras(ctx context.Context, c *change, next *Pipeline) ([]Member, error) {
 	var topics []string
-	for _, e := range inputEdits(c.old, next) {
+	for _, e := range slices.Concat(inputEdits(c.old, next), parkedEdits(c.old, next)) {
 		if e.endsEra(c.old, next) || c.old.member(e.reader.Name).Config[config.StreamMasks] != "" {
 			topics = appendNew(topics, e.topic)
 		}
@@ -239,8 +262,8 @@ func (s *Service) closeEras(ctx context.Context, c *change, next *Pipeline) ([]M
 		return nil, fault.New(fault.Unavailable, "Cannot find the records from before the change: %v", err)
 	}
 	return withEras(c.old, next, ranges, c.shapes, func(m Member) bool {
-		if m.Role != api.RoleStep || keepsState(m.Config) {
-			return m.Role == api.RoleStep
+		if m.Role == api.RoleTarget || keepsState(m.Config) {
+			return m.Role != api.RoleTarget
 		}
 		log := parked.NewLog(m.Topic(), m.Config[config.ParkSecret])
 		return s.cluster.LoadParked(ctx, log) != nil || len(log.Tables) > 0

@@ -325,6 +325,9 @@ func (p *Parking) divert(ctx context.Context, id parked.QueueID, m *kafka.Fetche
 	p.queuedAt = time.Now()
 	isNew, timeMS, whole := p.log.Get(id) == nil, TimeOf(m), detach(*m)
 	timeMS = min(timeMS, cmp.Or(p.SourceMS, timeMS))
+	if whole.Offset < 0 { // a source's change has no offset that would tell its era
+		whole.Masked = p.Settings.Masks.LastEdit(whole.Topic)
+	}
 	rows := change.Split(whole)
 	for _, row := range rows {
 		entries = append(entries, p.log.Append(id, row, timeMS))
