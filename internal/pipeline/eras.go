@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
@@ -78,6 +79,13 @@ func (p *Pipeline) policyOf(reader Member, topic string) remask.Policy {
 		runsStep := func(m Member) bool { return m.Part == cmp.Or(step.owner, source.Part) && m.runs(step) }
 		if slices.ContainsFunc(writers, runsStep) {
 			policy.Steps = append(policy.Steps, step.forPolicy())
+		} else {
+			policy.Later = append(policy.Later, step.forPolicy())
+		}
+	}
+	if reader.Role == api.RoleStep && p.isShared(reader) {
+		for _, step := range everyStep(p.Spec)[len(p.Spec.Steps):] {
+			policy.Later = append(policy.Later, step.forPolicy())
 		}
 	}
 	return policy
@@ -340,12 +348,21 @@ func unmaskableFor(old, next *Pipeline, sink Member) (causes []string) {
 	return causes
 }
 
+// movesMask reports whether an edit may move a mask from before a topic on a sink's way to behind it.
+func movesMask(old, next *Pipeline, sink Member) bool {
+	return slices.ContainsFunc(inputEdits(old, next), func(e inputEdit) bool {
+		isOnTheWay := e.reader.Part == sink.Part || e.reader.Role == api.RoleStep && next.isShared(e.reader)
+		return isOnTheWay && remask.GapsOf(e.old, e.now).Moves
+	})
+}
+
 // deliverUnmaskable stops the sources, and gives the running targets time for the records that no
 // reader could mask after the edit. It never refuses the edit: the plan has warned of the rest.
 func (s *Service) deliverUnmaskable(ctx context.Context, c *change) error {
 	o, waiting := s.observe(c.old), map[string]bool{}
 	for _, sink := range c.next.With(api.RoleTarget) {
-		if old := c.old.member(sink.Name); o.runs(old) && len(unmaskableFor(c.old, c.next, sink)) > 0 {
+		needsFormerSteps := len(unmaskableFor(c.old, c.next, sink)) > 0 || movesMask(c.old, c.next, sink)
+		if old := c.old.member(sink.Name); o.runs(old) && needsFormerSteps {
 			waiting[old.Part] = true
 		}
 	}
@@ -378,8 +395,20 @@ func (s *Service) deliverUnmaskable(ctx context.Context, c *change) error {
 // checkUnmaskable says which earlier records a target can still get with the former values.
 func (p *planner) checkUnmaskable() {
 	for _, sink := range p.next.With(api.RoleTarget) {
+		if slices.Contains(p.switched, p.old.member(sink.Name).Part) {
+			continue
+		}
+		if movesMask(p.old, p.next, sink) {
+			p.add(api.SeverityWarning, sink.Part, connectors.Finding{
+				Code: connectors.CodeChangesMissed,
+				Message: "This edit may move a mask to a later step. A running target first gets the changes that are " +
+					"in Kafka. In any that still wait then, the mask's columns become NULL, so that it does not run twice.",
+				Fix: "To keep these values, let " + shell.Command("millrace pipeline wait", p.spec.Name) +
+					" succeed before this edit.",
+			})
+		}
 		causes := unmaskableFor(p.old, p.next, sink)
-		if len(causes) == 0 || slices.Contains(p.switched, p.old.member(sink.Name).Part) {
+		if len(causes) == 0 {
 			continue
 		}
 		p.add(api.SeverityWarning, sink.Part, connectors.Finding{

@@ -15,6 +15,8 @@ type Gaps struct {
 	Filters bool
 	// Loosens is true if earlier records have a mask that the edit removes. A later step could repeat it.
 	Loosens bool
+	// Moves is true if it Loosens, and a later step is new. That step may be the same mask.
+	Moves bool
 }
 
 // GapsOf compares the policies before and after an edit.
@@ -41,6 +43,8 @@ func GapsOf(old, now Policy) (gaps Gaps) {
 			gaps.Loosens = gaps.Loosens || r.isOpaque() || r.mapping != nil && slices.ContainsFunc(r.mapping.named, isUnedited)
 		}
 	}
+	isNew := func(step Step) bool { return !hasStep(old.Later, &step) }
+	gaps.Moves = gaps.Loosens && slices.ContainsFunc(now.Later, isNew)
 	return gaps
 }
 

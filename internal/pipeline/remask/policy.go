@@ -53,6 +53,8 @@ type Era struct {
 // are as in a pipeline's file.
 type Policy struct {
 	Steps []Step `json:"steps,omitempty"`
+	// Later has the steps that the records still have to pass, on the way to any target.
+	Later []Step `json:"later,omitempty"`
 	// Protect has entries of the form TABLE.COLUMN.
 	Protect []string `json:"protect,omitempty"`
 	// Tables, Exclude and Approved are the pipeline's fields.

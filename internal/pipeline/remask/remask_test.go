@@ -117,6 +117,8 @@ func TestValuesOfAnEarlierRow(t *testing.T) {
 		"a constant of NULL": {of(hashEmail), of(`row.change("email", "*")`), null, null},
 		"a stronger mask":    {of(`row.change("email", row.email.substring(0, 3))`), of(hashEmail), plain, null},
 		"a removed mask":     {of(hashEmail), of(), hash, hash},
+		"a moved hash":       {of(hashEmail), Policy{Later: of(hashEmail).Steps}, hash, null},
+		"a moved constant":   {of(hashEmail), Policy{Later: of(`row.change("email", "*")`).Steps}, hash, hash},
 		"a failure":          {of(), of(`row.change("email", row.email.substring(0, 9))`), plain, null},
 		"a secret": {
 			of(), of(`row.change("email", sha256("${env:SALT}" + row.email))`), plain, `"email":"` + hashOf("peppera@b") + `"`,
@@ -255,14 +257,15 @@ func TestGaps(t *testing.T) {
 		old, now Policy
 		want     string
 	}{
-		{of(), of(hashEmail), "{[] false false}"},
-		{of("function"), of("function", hashEmail, `{"id": row.id}`), "{[] false false}"},
-		{of(`row.without("email")`, "row.id > 1"), of(hashEmail, "row.id > 1"), "{[] false false}"},
-		{of(), of("function"), "{[function] false false}"},
-		{of("function"), of(hashEmail, "function"), "{[function] false false}"},
-		{of("sum"), of(hashEmail, "sum"), "{[sum] false false}"},
-		{of(), of("row.id > 1"), "{[] true false}"},
-		{of(hashEmail), of(), "{[] false true}"},
+		{of(), of(hashEmail), "{[] false false false}"},
+		{of("function"), of("function", hashEmail, `{"id": row.id}`), "{[] false false false}"},
+		{of(`row.without("email")`, "row.id > 1"), of(hashEmail, "row.id > 1"), "{[] false false false}"},
+		{of(), of("function"), "{[function] false false false}"},
+		{of("function"), of(hashEmail, "function"), "{[function] false false false}"},
+		{of("sum"), of(hashEmail, "sum"), "{[sum] false false false}"},
+		{of(), of("row.id > 1"), "{[] true false false}"},
+		{of(hashEmail), of(), "{[] false true false}"},
+		{of(hashEmail), Policy{Later: of(hashEmail).Steps}, "{[] false true true}"},
 	} {
 		if got := fmt.Sprint(GapsOf(c.old, c.now)); got != c.want {
 			t.Errorf("%+v gives %s", c, got)

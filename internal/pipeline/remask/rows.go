@@ -82,8 +82,36 @@ func (u *upgrade) decide(c column) *decision {
 	case d.now.formula != nil && !u.era.Uncertain:
 		d.action = computeValue
 	}
+	if d.action == keepValue && d.was.isEdited && d.was.id != d.now.id && u.hasNewLaterEdit(c) {
+		d.action = clearValue // the mask may have moved behind the topic, and would run twice
+	}
 	u.decisions[c] = d
 	return d
+}
+
+// hasNewLaterEdit reports whether a later step computes a column from its value, as none did in the era.
+func (u *upgrade) hasNewLaterEdit(c column) bool {
+	former := laterEdits(u.was.policy, c)
+	return slices.ContainsFunc(laterEdits(u.now.policy, c), func(edit string) bool {
+		return !slices.Contains(former, edit)
+	})
+}
+
+// laterEdits identifies the later steps that may do so.
+func laterEdits(p *Policy, c column) (edits []string) {
+	_, table := splitName(c.table)
+	for _, step := range p.Later {
+		switch {
+		case !step.applies(c.table):
+		case step.Function != "":
+			edits = append(edits, step.Function)
+		case step.Mapping != "":
+			if t := parseMapping(step.Mapping).termFor(table, c.name); t.readsAll || slices.Contains(t.reads, c.name) {
+				edits = append(edits, t.text)
+			}
+		}
+	}
+	return edits
 }
 
 func (u *upgrade) isNewlyProtected(c column) bool {
