@@ -19,6 +19,7 @@ const (
 	StreamMasks       = "stream.masks"
 	StreamContracts   = "stream.contracts"
 	StreamProtect     = "stream.protect"
+	StreamStep        = "stream.step"
 	ParkSecret        = "errors.park.secret"
 	ParkSteps         = "errors.park.steps"
 	ParkRows          = "errors.park.rows"
@@ -51,6 +52,12 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 			Name: StreamReaders, Type: configdef.List, Default: "",
 			Doc: "Pipelines set this key to the connectors that read the stream topic. A load stays only a few " +
 				"seconds ahead of the fastest of them, so that changes do not wait behind it.",
+		})
+	}
+	if kind == connectors.KindTransform {
+		keys = append(keys, configdef.Key{
+			Name: StreamStep, Type: configdef.String, Default: "",
+			Doc: "Pipelines set this key if an edit has changed the step's number, which the connector's name keeps.",
 		})
 	}
 	if kind == connectors.KindSink {

@@ -90,8 +90,10 @@ func refuseBacklog(c *change, part string) error {
 	}
 	return fault.New(fault.Conflict, "Nothing was changed: changes for %s still wait in Kafka, and this edit would "+
 		"lose them or split their transactions. %s shows the cause. Repeat the request when the pipeline runs and has "+
-		"caught up, or edit only the target's url, when or mappings first. To give up these changes, first remove the "+
-		"target, or delete the pipeline if it has no other", part, shell.Command("millrace pipeline status", c.spec.Name))
+		"caught up, or edit only the target's url, when or mappings first. To add a mask now, make it the first of the "+
+		"pipeline's steps, as a mapping without a config, and change no other step: it then also covers the waiting "+
+		"changes. To give up these changes, first remove the target, or delete the pipeline if it has no other",
+		part, shell.Command("millrace pipeline status", c.spec.Name))
 }
 
 // refuseOrphanedKeys keeps a stopped sink with parked keys from becoming a function target, which would

@@ -100,8 +100,7 @@ func isColumnKey(key string) bool {
 
 // runs reports whether a connector of a step's source or target has that step.
 func (m Member) runs(step Step) bool {
-	label := m.Name[:strings.LastIndexByte(m.Name, '.')]
-	isOwn := m.Role == api.RoleStep && strings.HasSuffix(label, "."+step.alias)
+	isOwn := m.Role == api.RoleStep && m.stepAlias() == step.alias
 	return isOwn || m.Config[transformsKey+"."+step.alias+".type"] != ""
 }
 

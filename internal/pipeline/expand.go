@@ -87,13 +87,18 @@ func (x *expansion) addSource(s source) (topic string) {
 
 // addSteps adds a connector for each step, and returns the last topic.
 func (x *expansion) addSteps(part, prefix string, steps []Step, topic string) string {
-	for _, step := range steps {
-		c := maps.Clone(step.Keys)
+	// With a lower limit, a mask inside the source could take the place of a removed connector.
+	keepsNames := len(x.stepNames[part]) == len(steps) && x.insideMax == stepsMax
+	for i, step := range steps {
+		c, name := maps.Clone(step.Keys), step.alias
+		if keepsNames && x.stepNames[part][i] != name {
+			c[config.StreamStep], name = step.alias, x.stepNames[part][i]
+		}
 		c[config.ConnectorClass], c[config.Topics], c[config.ParkSecret] = stepClass(), topic, x.secret
 		if step.OnError == onErrorPark {
 			c[config.ParkSteps] = "*"
 		}
-		topic = x.add(api.RoleStep, part, prefix+"."+step.alias, c)
+		topic = x.add(api.RoleStep, part, prefix+"."+name, c)
 		c[keyOutputTopic], c["topic.creation.default.partitions"] = topic, "1"
 		c["topic.creation.default.max.message.bytes"] = strconv.Itoa(stepMessageBytesMax)
 	}

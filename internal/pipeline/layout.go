@@ -25,6 +25,9 @@ type layout struct {
 	// another in ids, and so have the connectors of its steps in stepIDs.
 	id           string
 	ids, stepIDs map[string]string
+	// stepNames has the aliases in the names of each source's step connectors. They outlast a new mask
+	// before them, because a new name would mean a new topic.
+	stepNames map[string][]string
 	// events has the history of the targets of events.
 	events map[string]eventLayout
 	// insideMax limits the steps inside a source, so that those of an earlier release stay where they are.
@@ -56,6 +59,7 @@ func newLayout(topicPrefix, formerID string) *layout {
 		topicPrefix: topicPrefix, id: newID(formerID), ids: map[string]string{}, insideMax: stepsMax,
 		secret: cryptorand.Text(), requests: map[string][]connectors.ReloadRequest{}, late: map[string]bool{},
 		stepIDs: map[string]string{}, events: map[string]eventLayout{}, continued: map[string]bool{},
+		stepNames: map[string][]string{},
 	}
 }
 
@@ -77,6 +81,9 @@ func layoutOf(p *Pipeline, topicPrefix string) *layout {
 		switch m.Role {
 		case api.RoleStep:
 			l.stepIDs[m.Part] = id
+			if p.isShared(m) {
+				l.stepNames[m.Part] = append(l.stepNames[m.Part], m.firstAlias())
+			}
 		case api.RoleSource:
 			l.ids[m.Part], l.continued[m.Part] = id, true
 			var requests []connectors.ReloadRequest
@@ -101,7 +108,10 @@ func (l *layout) idOfSteps(part string) string { return cmp.Or(l.stepIDs[part], 
 func (l *layout) labelOf(target string) string { return cmp.Or(l.events[target].label, target) }
 
 // renewSteps gives the steps of a source or target new connectors and topics.
-func (l *layout) renewSteps(part string) { l.stepIDs[part] = newID(l.idOfSteps(part)) }
+func (l *layout) renewSteps(part string) {
+	l.stepIDs[part] = newID(l.idOfSteps(part))
+	delete(l.stepNames, part)
+}
 
 // renewTarget gives a target new connectors, which join running streams.
 func (l *layout) renewTarget(t target) {
@@ -113,6 +123,7 @@ func (l *layout) renewTarget(t target) {
 // inherit gives a source or target the connectors that it has in another layout, by its former name.
 func (l *layout) inherit(part string, from *layout, former string) {
 	l.ids[part], l.stepIDs[part] = from.idOf(former), from.idOfSteps(former)
+	l.stepNames[part] = from.stepNames[former]
 	l.events[part], l.late[part] = from.events[former], from.late[former]
 	l.requests[part], l.continued[part] = from.requests[former], from.continued[former]
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/transform"
@@ -83,7 +82,7 @@ func (d *definition) oldRowsKey(m Member, step Step) string {
 	case !isShared && m.Part != step.owner:
 	case m.Config[stage+"type"] != "":
 		return stage + "old.rows"
-	case m.Role == api.RoleStep && strings.HasSuffix(m.Name[:strings.LastIndexByte(m.Name, '.')], "."+step.alias):
+	case m.Role == api.RoleStep && m.stepAlias() == step.alias:
 		return transform.OldRows
 	}
 	return ""

@@ -22,8 +22,8 @@ const aliasDelivery = "delivery"
 // stepLabel names a step for users. alias is that of a transform inside the member, or empty for a
 // member that is a step.
 func (p *Pipeline) stepLabel(m Member, alias string) string {
-	if parts := strings.Split(m.Name, "."); m.Role == api.RoleStep {
-		alias = parts[len(parts)-2]
+	if m.Role == api.RoleStep {
+		alias = m.stepAlias()
 	}
 	label := cmp.Or(strings.Replace(alias, "step", "step ", 1), "a step")
 	if slices.ContainsFunc(p.With(api.RoleTarget), func(t Member) bool { return t.Part == m.Part }) {

@@ -339,7 +339,7 @@ var managedKeys = settings{
 	connectors.PausedTablesKey: "paused", connectors.ReloadRequestsKey: "", config.StreamTables: "tables",
 	config.StreamLate: "", config.StreamEvents: "", config.ParkSecret: "", config.ParkSteps: "on_error",
 	transform.OrderBy: "order_by", transform.OnSlow: "on_slow", config.ParkRows: "on_error",
-	transform.Transactions: "per", config.StreamWholeTables: "",
+	transform.Transactions: "per", config.StreamWholeTables: "", config.StreamStep: "",
 }
 
 // checkManaged refuses the keys that the pipeline sets. own has those of the connector, like

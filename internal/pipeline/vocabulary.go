@@ -219,7 +219,10 @@ func (v *vocabulary) lookUp(key string) term {
 }
 
 // stepAlias returns the alias of a member that is a step.
-func (m Member) stepAlias() string {
+func (m Member) stepAlias() string { return cmp.Or(m.Config[config.StreamStep], m.firstAlias()) }
+
+// firstAlias returns the alias in a step connector's name.
+func (m Member) firstAlias() string {
 	parts := strings.Split(m.Name, ".")
 	return parts[max(len(parts)-2, 0)]
 }
