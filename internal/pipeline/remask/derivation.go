@@ -25,6 +25,9 @@ type derivation struct {
 	isGone, isUnread bool
 	// formula is nil unless a mapping computes the values.
 	formula *formula
+	// unpassed is the derivation before the last step, if that is opaque. opaque identifies the step.
+	unpassed *derivation
+	opaque   string
 	// part is set for the JSON column of a join.
 	part *route
 	// partTable is the table of that column's objects.
@@ -131,6 +134,7 @@ func (r *route) deriveMapped(c column) *derivation {
 	case t.text == "" && r.isOpaque():
 		passed := *own
 		passed.exact, passed.formula = digest(own.exact, r.step.Function, r.step.Mapping), nil
+		passed.unpassed, passed.opaque = own, r.step.Function+r.step.Mapping
 		return &passed
 	case t.text == "", t.needsColumn && own.isGone:
 		return own

@@ -164,13 +164,6 @@ func SplitProtected(entry string) (tables, column string) {
 	return entry[:max(at, 0)], entry[at+1:]
 }
 
-func (p *Policy) protects(c column) bool {
-	return slices.ContainsFunc(p.Protect, func(entry string) bool {
-		tables, name := SplitProtected(entry)
-		return name == c.name && matches(tables, c.table)
-	})
-}
-
 // listsColumn reports whether a source's list of regular expressions has a column. An invalid list,
 // which the source refuses too, has none.
 func listsColumn(list string, c column) bool {

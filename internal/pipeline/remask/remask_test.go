@@ -301,3 +301,48 @@ func TestFormerNames(t *testing.T) {
 		}
 	}
 }
+
+func TestMembersOfADocument(t *testing.T) {
+	const stars = `row.change("c", row.c.change("email", "*"))`
+	const hash = `row.change("c", row.c.change("email", sha256(row.c.email)))`
+	const salted = `row.change("c", row.c.change("email", sha256(row.salt + row.c.email)))`
+	const phone = `row.change("c", row.c.change("email", sha256(row.c.email)).change("c", row.c.c.change("phone", "*")))`
+	protected := func(p Policy, entries ...string) Policy {
+		p.Protect = entries
+		return p
+	}
+	of := policyOf
+	for name, c := range map[string]struct {
+		old, now     Policy
+		stored, want string
+	}{
+		"a new mask": {of(), of(stars), `{"email":"a","n":1}`, `{"email":"*","n":1}`},
+		"no member":  {of(), protected(of(stars), "t.c/email"), `{"n":1}`, `{"n":1}`},
+		"a second member": {
+			of(hash), of(phone), `{"email":"h","c":{"phone":"1","n":2}}`, `{"email":"h","c":{"n":2,"phone":"*"}}`,
+		},
+		"another mask": {of(stars), of(hash), `{"email":"*","n":1}`, `{"email":null,"n":1}`},
+		"a condition": {
+			of(hash), of(`has(row.c.email) ? ` + stars + ` : row`), `{"email":"h","n":1}`, `{"email":null,"n":1}`,
+		},
+		"a function": {
+			protected(of(hash), "t.c/email"), protected(of(hash, "function"), "t.c/email", "t.c/c/phone"),
+			`{"email":"h","c":[{"phone":"1","n":2}]}`, `{"email":"h","c":[{"phone":null,"n":2}]}`,
+		},
+		"an unknown form": {
+			of(salted), protected(of(salted, "function"), "t.c/phone"), `{"email":"h","phone":"1"}`, "",
+		},
+		"a masked member": {of(hash), protected(of(hash), "t.c/email"), `{"email":"h"}`, `{"email":"h"}`},
+		"the whole value": {of(hash), of(`row.change("c", sha256(text(row.c)))`), `{"email":"h"}`, ""},
+	} {
+		row := change.Row{{Name: "c", Type: change.JSON, Value: []byte(c.stored)}}
+		if edited := maskerOf(c.now, c.old).Row("topic", StateRow{Table: "s.t", Fields: row}); edited != nil {
+			row = edited
+		}
+		var got, want any
+		_, _ = json.Unmarshal(row[0].Value, &got), json.Unmarshal([]byte(c.want), &want) // NULL has no text
+		if fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("%s: got %s, want %s", name, row[0].Value, c.want)
+		}
+	}
+}

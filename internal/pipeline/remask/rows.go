@@ -2,6 +2,7 @@ package remask
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -30,10 +31,15 @@ type decision struct {
 	was, now *derivation
 	// isProtected means that the stored value must not stay.
 	isProtected bool
+	// protectsMembers means the same for some members of its document.
+	protectsMembers bool
+	// members is the result of memberUpgrade, if knowsMembers is true.
+	members      *upgrade
+	knowsMembers bool
 }
 
 // hides reports whether the column's stored values may change.
-func (d *decision) hides() bool { return d.action != keepValue || d.isProtected }
+func (d *decision) hides() bool { return d.action != keepValue || d.isProtected || d.protectsMembers }
 
 // upgrade brings the rows of one era to the present policy.
 type upgrade struct {
@@ -69,7 +75,12 @@ func (u *upgrade) decide(c column) *decision {
 		return d
 	}
 	d := &decision{was: u.was.derive(c), now: u.now.derive(c)}
-	d.isProtected = !d.was.isEdited && slices.ContainsFunc(d.was.origins, u.isNewlyProtected)
+	for _, origin := range d.was.origins {
+		for _, path := range u.newlyProtectedPaths(origin) {
+			d.isProtected = d.isProtected || path == "" && !d.was.isEdited
+			d.protectsMembers = d.protectsMembers || path != ""
+		}
+	}
 	switch {
 	case d.was.part != nil && d.now.part != nil:
 		d.action = editMembers
@@ -83,7 +94,8 @@ func (u *upgrade) decide(c column) *decision {
 		d.action = computeValue
 	}
 	if d.action == keepValue && d.was.isEdited && d.was.id != d.now.id && u.hasNewLaterEdit(c) {
-		d.action = clearValue // the mask may have moved behind the topic, and would run twice
+		// The mask may have moved behind the topic, and would run twice, also on a document's members.
+		d.action, d.knowsMembers = clearValue, true
 	}
 	u.decisions[c] = d
 	return d
@@ -115,7 +127,7 @@ func laterEdits(p *Policy, c column) (edits []string) {
 }
 
 func (u *upgrade) isNewlyProtected(c column) bool {
-	return u.history.Now.protects(c) && !u.era.Policy.protects(c)
+	return len(u.newlyProtectedPaths(c)) > 0
 }
 
 // hasMoved reports whether the present policy has the same values under another name.
@@ -152,7 +164,7 @@ func (u *upgrade) editRow(row storedRow) change.Row {
 	formerNames := u.formerNames(row)
 	for _, f := range row.fields {
 		d := u.decide(column{row.table, f.Name})
-		made := u.editField(row, f, d)
+		made := u.editValue(row, f, d)
 		isExposed := d.isProtected && bytes.Equal(made.GetValue(), f.Value) || slices.Contains(formerNames, f.Name)
 		if made != nil && isExposed {
 			made = &change.Field{Name: f.Name}
@@ -171,6 +183,22 @@ func (u *upgrade) editRow(row storedRow) change.Row {
 		}
 	}
 	return out
+}
+
+// editValue is editField that saves the other members of a document, and hides its protected ones.
+func (u *upgrade) editValue(row storedRow, f *change.Field, d *decision) *change.Field {
+	made := u.editField(row, f, d)
+	if made == nil || made.Type != change.Null && !d.protectsMembers {
+		return made
+	}
+	if document := u.editDocument(row, f, d); document != nil {
+		return document
+	}
+	isMapped := d.was.isEdited || !bytes.Equal(made.Value, f.Value)
+	if d.protectsMembers && (!isMapped || !u.namesMembers(d)) {
+		return &change.Field{Name: f.Name}
+	}
+	return made
 }
 
 // editField returns nil if the column leaves the row.
@@ -286,7 +314,7 @@ func (u *upgrade) partUpgrade(d *decision) *upgrade {
 // like has their table and kind.
 func (u *upgrade) editObjects(like storedRow, text []byte) (_ []byte, ok bool) {
 	if row, ok := parseObject(text); ok {
-		like.op, like.fields = change.Update, row
+		like.op, like.fields = cmp.Or(like.op, change.Update), row
 		edited := u.editRow(like)
 		if slices.Equal(edited, row) {
 			return text, true
@@ -296,6 +324,8 @@ func (u *upgrade) editObjects(like storedRow, text []byte) (_ []byte, ok bool) {
 	var list []json.RawMessage
 	if json.Unmarshal(text, &list) != nil {
 		return nil, false
+	} else if list == nil { // JSON's null
+		return text, true
 	}
 	items := make([][]byte, len(list))
 	for i := range list {
