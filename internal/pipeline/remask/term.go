@@ -229,6 +229,8 @@ func (s *slicer) sliceBranches(args []ast.Expr, column string) term {
 }
 
 // holdsForTable decides a condition that depends only on the table. t has its inputs.
+//
+//nolint:contextcheck // costMax bounds the evaluation, which does no I/O
 func (s *slicer) holdsForTable(condition string, t term) (holds, known bool) {
 	if s.table == "" || len(t.reads) > 0 || t.isInexact {
 		return false, false
