@@ -15,6 +15,8 @@ def handle(change: RowChange) -> RowChange | list[RowChange] | None:
         change.row["mail"] = secrets.token_hex(4)
         if change.row["state"] == "vip":
             change.row["state"] = "hidden"
+    elif KIND == "hide" and "card" in change.row:
+        change.row["card"] = "hidden"
     elif KIND == "filter" and change.row["id"] % 2 == 0:
         return None
     elif KIND == "count":
