@@ -68,6 +68,7 @@ func TestStricterMaskCoversFormatsWithSchemas(t *testing.T) {
 				`UPDATE people SET doc = '{"phone": "secret", "city": "Oslo"}'`, "DELETE FROM people",
 				`INSERT INTO people VALUES (2, 'secret3', 'secret', '{"city": "Bern"}')`)
 			r.awaitInKafka("source", "Bern")
+			history.expect(t, "SELECT count(*) FROM people", "1")
 			r.edit("steps: []", `steps: [{mapping: 'row.change("email", sha256(row.email))
 				.change("pin", sha256(text(row))).change("doc", row.doc.change("phone", "***"))'}]`)
 			r.resume()

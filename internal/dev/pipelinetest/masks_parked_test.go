@@ -1,6 +1,7 @@
 package pipelinetest
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/millrace/millrace/internal/dev/testkit"
@@ -23,4 +24,21 @@ func TestExcludedColumnLeavesChangesParkedInTheSource(t *testing.T) {
 	r.edit("10 / row.n", "row.n")
 	r.wait("p")
 	requireMasked(t, "hook", r.got["hook"](), hashed("secret1"), hashed("secret2"), `"pin":"***"`)
+}
+
+func TestExcludedMemberLeavesContextsParkedInTheSource(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	r, log := newReplayRun(t, "mariadb"), t.TempDir()
+	r.write("CREATE TABLE t (id int PRIMARY KEY)", contextTableSQL)
+	r.text = fmt.Sprintf(`{pipeline: p, sources: [{url: %q, context: {table: who}}], tables: [t],
+		steps: [{mapping: 'row.with({"x": 10 / row.id})'}], targets: [{url: "audit://%s"}]}`, r.source.url(), log)
+	r.edit()
+	r.wait("p")
+	r.write("BEGIN;" + contextRow("ann") + "INSERT INTO t VALUES (0); COMMIT")
+	r.awaitParked(1)
+	r.edit("table: who", "table: who, exclude: [email]")
+	r.edit("10 / row.id", "row.id")
+	r.wait("p")
+	requireTexts(t, "the log", auditedActors(t, log), "t INSERT 0 ann")
 }

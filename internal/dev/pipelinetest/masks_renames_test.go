@@ -13,6 +13,10 @@ func (r *replayRun) pauseConnectors(prefix string) {
 	for name := range strings.FieldsSeq(string(output(r.t, r.command("connector", "list")))) {
 		if strings.HasPrefix(name, prefix) {
 			output(r.t, r.command("connector", "pause", name))
+			tableRun{node: r.node}.await("the pause of "+name, func() bool {
+				status := strings.ToLower(string(output(r.t, r.command("connector", "status", name))))
+				return strings.Contains(status, "paused") && !strings.Contains(status, "running")
+			})
 		}
 	}
 }

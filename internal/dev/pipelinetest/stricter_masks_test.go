@@ -165,11 +165,7 @@ func TestStricterMaskCoversJoins(t *testing.T) {
 	r.rejects.Store(true)
 	r.write("INSERT INTO sales VALUES (1, 1, 'poison')", "UPDATE sales SET note = 'joined'")
 	r.awaitInKafka("source.step2", "joined")
-	for name := range strings.FieldsSeq(string(output(t, r.command("connector", "list")))) {
-		if strings.HasPrefix(name, "p.source.step2.") {
-			output(t, r.command("connector", "pause", name))
-		}
-	}
+	r.pauseConnectors("p.source.step2.")
 	r.write("INSERT INTO sales VALUES (2, 1, 'from the state')", "UPDATE people SET email = 'secret2'")
 	r.awaitInKafka("source", "secret2")
 	r.edit(`row.with({"x": 1})`, `row.with({"x": 1}).change("email", sha256(row.email))`,

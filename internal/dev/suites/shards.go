@@ -311,7 +311,10 @@ var pipelineShards = []suite{
 			TestAddedOriginKeepsEvents TestEventsOutlastAnEditedJoin
 			TestReplayOfOtherTargets TestReplayKeepsWaitingChanges TestReplayNamesItsGaps TestReplayOfTwoSources
 			TestStricterMaskCoversWaitingChanges TestStricterMaskCoversJoins TestProtectCoversANewFunction
-			TestExcludedColumnLeavesWaitingChanges`},
+			TestExcludedColumnLeavesWaitingChanges TestExcludedColumnLeavesChangesParkedInTheSource
+			TestStricterMaskCoversFormerNames TestStricterMaskCoversGroupsOfSums TestStricterMaskCoversKeysOfJoins
+			TestStricterMaskCoversMembersOfDocuments TestStricterMaskCoversFormatsWithSchemas TestMovedHashRunsOnce
+			TestRefusedMaskNamesTheWayThatWorks TestExcludedMemberLeavesContextsParkedInTheSource`},
 	},
 	{
 		name: "analytics", subject: "copies for analysts: types, layouts and TPC-H",
