@@ -45,8 +45,8 @@ func inputEdits(old, next *Pipeline) (edits []inputEdit) {
 	return edits
 }
 
-// parkedEdits returns an entry for each source that stays, and can have parked changes. It reads these
-// as records of its own topic with a negative offset. They have passed no step yet.
+// parkedEdits returns an entry for each source that stays, and can have parked changes. It reads
+// these as records of its own topic with a negative offset. They have passed no step yet.
 func parkedEdits(old, next *Pipeline) (edits []inputEdit) {
 	for _, m := range next.With(api.RoleSource) {
 		if former := old.member(m.Name); former.Config[config.ParkSecret] != "" {
@@ -347,7 +347,8 @@ func unmaskableFor(old, next *Pipeline, sink Member) (causes []string) {
 	return causes
 }
 
-// movesMask reports whether an edit may move a mask from before a topic on a sink's way to behind it.
+// movesMask reports whether an edit may move a mask from before a topic on a sink's way to behind
+// it.
 func movesMask(old, next *Pipeline, sink Member) bool {
 	return slices.ContainsFunc(inputEdits(old, next), func(e inputEdit) bool {
 		isOnTheWay := e.reader.Part == sink.Part || e.reader.Role == api.RoleStep && next.isShared(e.reader)
@@ -401,7 +402,7 @@ func (p *planner) checkUnmaskable() {
 			p.add(api.SeverityWarning, sink.Part, connectors.Finding{
 				Code: connectors.CodeChangesMissed,
 				Message: "This edit may move a mask to a later step. A running target first gets the changes that are " +
-					"in Kafka. In any that still wait then, the mask's columns become NULL, so that it does not run twice.",
+					"in Kafka. In any that still wait then, the mask's columns become NULL, or it would run twice.",
 				Fix: "To keep these values, let " + shell.Command("millrace pipeline wait", p.spec.Name) +
 					" succeed before this edit.",
 			})

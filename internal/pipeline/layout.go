@@ -25,8 +25,8 @@ type layout struct {
 	// another in ids, and so have the connectors of its steps in stepIDs.
 	id           string
 	ids, stepIDs map[string]string
-	// stepNames has the aliases in the names of each source's step connectors. They outlast a new mask
-	// before them, because a new name would mean a new topic.
+	// stepNames has the aliases in the names of each source's step connectors. They outlast a new
+	// mask before them, because a new name would mean a new topic.
 	stepNames map[string][]string
 	// events has the history of the targets of events.
 	events map[string]eventLayout

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
-// A mask behind a join needs a new topic, which the target cannot take before it has emptied its own.
+// A mask behind a join needs a new topic, which the target cannot take before it has emptied its
+// own.
 func TestRefusedMaskNamesTheWayThatWorks(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()

@@ -8,7 +8,8 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
-// pauseConnectors pauses the connectors whose names begin with a text, so that changes wait for them.
+// pauseConnectors pauses the connectors whose names begin with a text, so that changes wait for
+// them.
 func (r *replayRun) pauseConnectors(prefix string) {
 	for name := range strings.FieldsSeq(string(output(r.t, r.command("connector", "list")))) {
 		if strings.HasPrefix(name, prefix) {

@@ -25,7 +25,8 @@ type derivation struct {
 	isGone, isUnread bool
 	// formula is nil unless a mapping computes the values.
 	formula *formula
-	// unpassed is the derivation before the last step, if that is opaque. opaque identifies the step.
+	// unpassed is the derivation before the last step, if that is opaque. opaque identifies the
+	// step.
 	unpassed *derivation
 	opaque   string
 	// part is set for the JSON column of a join.

@@ -124,8 +124,8 @@ func (t maskedTable) resembles(stored, key []string) bool {
 // suspectsIn returns the source's columns in a row that a rename may have turned into a hidden one.
 func (u *upgrade) suspectsIn(t maskedTable, row storedRow, stored []string) (suspects []string) {
 	isLacking := func(name string) bool { return !slices.Contains(stored, name) }
-	// A column that is gone may also have replaced a hidden one that the row has. But where steps add
-	// unknown columns, that suspicion would always hit these.
+	// A column that is gone may also have replaced a hidden one that the row has. But where steps
+	// add unknown columns, that suspicion would always hit these.
 	isExplained := (t.IsPartial || u.was.hasOpaqueStep(row.table)) && !slices.ContainsFunc(t.hidden, isLacking)
 	common := slices.DeleteFunc(slices.Clone(t.Columns), isLacking)
 	checksOrder := row.isOrdered && !t.IsPartial && u.was.keepsOrder(row.table)

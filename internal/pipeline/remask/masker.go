@@ -240,7 +240,8 @@ type StateRow struct {
 	IsExcerpt bool
 }
 
-// Row is Rewrite for a stored row, which keeps its columns. It returns nil if the row does not change.
+// Row is Rewrite for a stored row, which keeps its columns. It returns nil if the row does not
+// change.
 func (k *Masker) Row(topic string, row StateRow) change.Row {
 	if k == nil || row.Masked >= k.LastEdit(topic) {
 		return nil

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
-// A document is a single column, which would become NULL as a whole. So where the steps only edit its
-// members, this file treats it as a row, and applies the package's rules to each member.
+// A document is a single column, which would become NULL as a whole. So where the steps only edit
+// its members, this file treats it as a row, and applies the package's rules to each member.
 
 // memberSteps returns the steps of a derivation as they apply to the members of its document.
 func memberSteps(d *derivation) (_ []Step, ok bool) {
@@ -126,7 +126,8 @@ func (u *upgrade) namesMembers(d *decision) bool {
 	})
 }
 
-// protectedPaths returns the path of each entry of Protect for a column. It is empty for the whole value.
+// protectedPaths returns the path of each entry of Protect for a column. It is empty for the whole
+// value.
 func (p *Policy) protectedPaths(c column) (paths []string) {
 	for _, entry := range p.Protect {
 		if tables, name := SplitProtected(entry); name == c.name && matches(tables, c.table) {

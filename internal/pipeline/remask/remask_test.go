@@ -276,6 +276,7 @@ func TestGaps(t *testing.T) {
 func TestFormerNames(t *testing.T) {
 	const hashMail = `row.change("mail", sha256(row.mail))`
 	const mail, null = `"mail":"a@b"`, `"mail":null`
+	excluding := Policy{Columns: map[string]string{keyExclude: "s.t.email"}}
 	for name, c := range map[string]struct {
 		old, now     Policy
 		table        string
@@ -284,7 +285,7 @@ func TestFormerNames(t *testing.T) {
 		"a rename":            {policyOf(), policyOf(hashEmail), "s.t", mail, null},
 		"a renamed table":     {policyOf(), policyOf(hashEmail), "s.u", mail, null},
 		"a protected column":  {policyOf(), Policy{Protect: []string{"t.email"}}, "s.t", mail, null},
-		"an excluded column":  {policyOf(), Policy{Columns: map[string]string{keyExclude: "s.t.email"}}, "s.t", mail, null},
+		"an excluded column":  {policyOf(), excluding, "s.t", mail, null},
 		"no new mask":         {policyOf(), policyOf(`row.with({"x": 1})`), "s.t", mail, mail},
 		"a mask that follows": {policyOf(hashMail), policyOf(hashEmail), "s.t", mail, mail},
 		"behind a function":   {policyOf("function"), policyOf("function", hashEmail), "s.t", mail, null},
@@ -296,7 +297,8 @@ func TestFormerNames(t *testing.T) {
 		h.SetShapes(map[string]Shape{c.table: {Columns: []string{"email", "id"}, Key: []string{"id"}}})
 		k := New(Histories{"topic": h}.Encode(), func(text string) (string, bool) { return text, true })
 		got := rewritten(t, k, canalOf("INSERT", `[{"id":"1",`+c.stored+`}]`, "null"))
-		if want := canalOf("INSERT", `[{"id":"1",`+c.want+`}]`, "null"); memberOf(got, "data") != memberOf(want, "data") {
+		want := canalOf("INSERT", `[{"id":"1",`+c.want+`}]`, "null")
+		if memberOf(got, "data") != memberOf(want, "data") {
 			t.Errorf("%s: got %s, want %s", name, memberOf(got, "data"), c.want)
 		}
 	}

@@ -94,14 +94,16 @@ func (u *upgrade) decide(c column) *decision {
 		d.action = computeValue
 	}
 	if d.action == keepValue && d.was.isEdited && d.was.id != d.now.id && u.hasNewLaterEdit(c) {
-		// The mask may have moved behind the topic, and would run twice, also on a document's members.
+		// The mask may have moved behind the topic, and would run twice, also on a document's
+		// members.
 		d.action, d.knowsMembers = clearValue, true
 	}
 	u.decisions[c] = d
 	return d
 }
 
-// hasNewLaterEdit reports whether a later step computes a column from its value, as none did in the era.
+// hasNewLaterEdit reports whether a later step computes a column from its value, as none did in the
+// era.
 func (u *upgrade) hasNewLaterEdit(c column) bool {
 	former := laterEdits(u.was.policy, c)
 	return slices.ContainsFunc(laterEdits(u.now.policy, c), func(edit string) bool {
@@ -253,6 +255,8 @@ func (u *upgrade) find(row storedRow, name string, wanted *derivation) (_ *chang
 
 // compute returns a formula's value, or nil if it removes the column. stored is the column's value in
 // the row, which tells whether it was NULL.
+//
+//nolint:contextcheck,nolintlint // costMax bounds the evaluation; only callers get the finding
 func (u *upgrade) compute(row storedRow, f *formula, stored *change.Field) (_ *change.Field, ok bool) {
 	program := f.compile(u.resolve)
 	if program == nil {

@@ -230,7 +230,7 @@ func (s *slicer) sliceBranches(args []ast.Expr, column string) term {
 
 // holdsForTable decides a condition that depends only on the table. t has its inputs.
 //
-//nolint:contextcheck // costMax bounds the evaluation, which does no I/O
+//nolint:contextcheck,nolintlint // costMax bounds the evaluation; only callers get the finding
 func (s *slicer) holdsForTable(condition string, t term) (holds, known bool) {
 	if s.table == "" || len(t.reads) > 0 || t.isInexact {
 		return false, false

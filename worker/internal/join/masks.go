@@ -15,9 +15,9 @@ import (
 const masksKey = "m"
 
 // staleRows applies a new mask to the stored rows that its reload has not replaced yet. Otherwise a new
-// root row would get the clear values of its part. Most rows are masked when they are read. A row whose
-// key, index entry or group changes is replaced before the first message after the edit, because that
-// message has masked values too. A nil staleRows changes nothing.
+// root row would get the clear values of its part. Most rows are masked when they are read. A row
+// whose key, index entry or group changes is replaced before the first message after the edit,
+// because that message has masked values too. A nil staleRows changes nothing.
 type staleRows struct {
 	masks *remask.Masker
 	topic string
@@ -96,8 +96,8 @@ func (s *staleRows) replaceIndexed(ctx context.Context, in *input) error {
 	})
 }
 
-// encode returns the stored form of a masked row. It keeps the place, by which a reload finds the rows
-// that it has not repeated. So a trailer has the edit.
+// encode returns the stored form of a masked row. It keeps the place, by which a reload finds the
+// rows that it has not repeated. So a trailer has the edit.
 func (s *staleRows) encode(former []byte, masked change.Row) []byte {
 	partition, offset := placeOf(former)
 	return binary.BigEndian.AppendUint64(encodeRow(partition, offset, masked), s.lastEdit())
