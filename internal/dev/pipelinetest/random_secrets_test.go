@@ -23,8 +23,8 @@ type secretRun struct {
 	// further declares the added columns.
 	further string
 	// The draws that define the pipeline. edits counts its harmless changes.
-	byFunction, protects, joins bool
-	edits, rows, added          int
+	byFunction, masksAll, protects, joins bool
+	edits, rows, added                    int
 }
 
 // secretEvent happens to a running pipeline. A harmful one changes a column of a step, or copies the table.
@@ -36,13 +36,13 @@ type secretEvent struct {
 
 var secretEvents = []secretEvent{
 	{"added column", false, (*secretRun).addColumn},
-	{"renamed note", false, func(r *secretRun) { r.alter("RENAME COLUMN " + r.note + " TO " + r.note + "x"); r.note += "x" }},
+	{"renamed note", false, func(r *secretRun) { r.note = r.rename(r.note) }},
 	{"wider type", false, func(r *secretRun) { r.retype(r.email, "varchar(200)") }},
 	{"edit", false, func(r *secretRun) { r.edits++; r.applySteps() }},
 	{"replay", false, (*secretRun).replay},
 	{"reload", false, func(r *secretRun) { output(r.t, r.pipeline("table", "reload", "p", r.table)) }},
 	{"kill", false, func(r *secretRun) { r.Kill(); r.insert(); r.start() }},
-	{"renamed address", true, func(r *secretRun) { r.alter("RENAME COLUMN " + r.email + " TO " + r.email + "x"); r.email += "x" }},
+	{"renamed address", true, func(r *secretRun) { r.email = r.rename(r.email) }},
 	{"swapped columns", true, (*secretRun).swapColumns},
 	{"new type", true, (*secretRun).makeBoolean},
 	{"renamed table", true, func(r *secretRun) { r.alter("RENAME TO " + r.table + "x"); r.table += "x" }},
@@ -54,7 +54,7 @@ var secretEvents = []secretEvent{
 // I11, and the contracts of steps: no migration brings a secret to a target, a topic, a log or a status.
 func TestRandomSecrets(t *testing.T) {
 	t.Parallel()
-	const fixedSeeds = 14
+	const fixedSeeds = 28
 	first := uint64(1)
 	if *minutes > 0 {
 		first = uint64(time.Now().Unix())
@@ -76,6 +76,7 @@ func runSecrets(t *testing.T, seed uint64) {
 		table: "people", email: "email", note: "note",
 	}
 	r.byFunction, r.protects, r.joins = r.random.IntN(3) == 0, r.random.IntN(3) == 0, r.random.IntN(3) == 0
+	r.masksAll = r.random.IntN(3) == 0
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("repeat with -pipelinetest.seed %d\n%s", seed, strings.Join(r.script, "\n"))
@@ -123,6 +124,9 @@ func (r *secretRun) stepsFile() string {
 	if r.byFunction {
 		steps[0] = "{function: f, tables: [people]}"
 	}
+	if r.masksAll {
+		steps[0] = strings.Replace(steps[0], ", tables: [people]", "", 1)
+	}
 	steps = append(steps, "{mapping: 'row.deleted != 1', tables: [people]}",
 		fmt.Sprintf(`{mapping: 'row.with({"edit": %d})', tables: [marks]}`, r.edits))
 	if r.joins {
@@ -168,6 +172,11 @@ func (r *secretRun) insert() {
 }
 
 func (r *secretRun) alter(change string) { r.write("ALTER TABLE " + r.table + " " + change) }
+
+func (r *secretRun) rename(column string) (next string) {
+	r.alter("RENAME COLUMN " + column + " TO " + column + "x")
+	return column + "x"
+}
 
 func (r *secretRun) addColumn() {
 	r.added++
