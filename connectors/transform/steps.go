@@ -67,8 +67,8 @@ func stepKeys() []configdef.Key {
 		{
 			Name: Columns, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Function",
 			Example: "email,deleted",
-			Doc: "Columns that the function reads or masks. A table waits if one of them is renamed or dropped, or gets " +
-				"another type. The worker adds the columns that it sees the function change.",
+			Doc: "Columns that the function reads or masks. A table waits if one of them is renamed or dropped, or " +
+				"gets another type. The worker adds the columns that it sees the function change.",
 		},
 		{
 			Name: Destination, Type: configdef.Boolean, Default: "false", Importance: configdef.Low, Group: "Function",

@@ -88,7 +88,8 @@ func (d *definition) operatorNeeds() (uses []contracts.Use) {
 		for _, u := range operatorUses(step) {
 			if len(u.Columns) > 0 {
 				name := "step" + strings.TrimPrefix(step.Label, "step ")
-				uses = append(uses, contracts.Use{Step: name, Tables: u.Tables, Needs: contracts.Needs{Reads: u.Columns}})
+				needs := contracts.Needs{Reads: u.Columns}
+				uses = append(uses, contracts.Use{Step: name, Tables: u.Tables, Needs: needs})
 			}
 		}
 	}
@@ -174,8 +175,8 @@ func (s *Service) Accept(ctx context.Context, name string, in api.Acceptance) (*
 		}
 		accepting, issues := holds.Accept(table)
 		if len(issues) == 0 {
-			return fault.New(fault.Conflict, "Table %s would break protect, which nobody can accept: mask the column in the "+
-				"pipeline's first steps, or correct its entry in protect", table)
+			return fault.New(fault.Conflict, "Table %s would break protect, which nobody can accept: "+
+				"mask the column in the pipeline's first steps, or correct its entry in protect", table)
 		}
 		if err := s.cluster.SaveNotes(ctx, contracts.Owner(name), accepting); err != nil {
 			return fault.New(fault.Unavailable, "Cannot store the acceptance: %v", err)

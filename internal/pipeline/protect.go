@@ -112,8 +112,9 @@ func (p *planner) checkProtectedColumn(entry string) {
 		return
 	}
 	p.add(api.SeverityError, "pipeline", connectors.Finding{
-		Code:    connectors.CodeUnmaskedInKafka,
-		Message: fmt.Sprintf("protect names %s, but no step inside the source masks it in %s.", entry, enumerate(unmasked)),
+		Code: connectors.CodeUnmaskedInKafka,
+		Message: fmt.Sprintf("protect names %s, but no step inside the source masks it in %s.",
+			entry, enumerate(unmasked)),
 		Fix: fmt.Sprintf(`Mask it in the pipeline's first steps, before any join, sum or second function: `+
 			`{mapping: 'row.change(%q, "***")', tables: [%s]}`, own.column, own.tables),
 	})

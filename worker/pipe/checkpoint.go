@@ -174,7 +174,8 @@ func sightingOf(m *kafka.Fetched, e *tableevent.Event) contracts.Sighting {
 	for _, to := range slices.Sorted(maps.Keys(former.Columns)) {
 		for _, from := range former.Columns[to] {
 			seen.Renames = append(seen.Renames, contracts.Rename{
-				From: from, To: to, Certain: !former.Guessed && !former.Uncertain, Optional: slices.Contains(former.Optional, from),
+				From: from, To: to, Certain: !former.Guessed && !former.Uncertain,
+				Optional: slices.Contains(former.Optional, from),
 			})
 		}
 	}
@@ -237,7 +238,9 @@ func (k *checkpoint) judge(ctx context.Context, seen contracts.Sighting) (*Outco
 }
 
 func holdOutcome(step *checkedStep, table string, issues ...contracts.Issue) *Outcome {
-	return &Outcome{Action: Fail, Reason: contracts.Describe(issues), code: issues[0].Code(), step: step.name, table: table}
+	return &Outcome{
+		Action: Fail, Reason: contracts.Describe(issues), code: issues[0].Code(), step: step.name, table: table,
+	}
 }
 
 // refuse returns the outcome of a held message, or the error of a task that cannot let it wait.
@@ -248,7 +251,8 @@ func (b *contractBook) refuse(ctx context.Context, held *Outcome) (*Outcome, err
 	case d.Pipeline == "":
 		return nil, fmt.Errorf("the step stops at table %s: %s. Change the step to cover the new name. If that hides "+
 			"nothing from it, add it to function.renames.accepted, as TABLE or TABLE.COLUMN", held.table, held.Reason)
-	case d.Settings.Dead.TolerateAll && b.isStored(): // it would lose the whole table, or put its rows into the dead letter queue
+	case d.Settings.Dead.TolerateAll && b.isStored():
+		// The task would lose the whole table, or put its rows into the dead letter queue.
 		if err := b.save(ctx); err != nil {
 			return nil, err
 		}

@@ -56,7 +56,11 @@ func (f *exposureFinder) isSurelyClean(m *kafka.Fetched, o *Outcome, watches []s
 		f.suspects.Reset(f.values)
 		for i := range o.Records {
 			made, _ := convert.ViewOf(o.Records[i].Draft)
-			if isPaired && f.suspects.MayBeIn(made, from, from+1) || !isPaired && f.suspects.MayBeIn(made, 0, made.Len()) {
+			first, end := 0, made.Len()
+			if isPaired {
+				first, end = from, from+1
+			}
+			if f.suspects.MayBeIn(made, first, end) {
 				return false
 			}
 		}
@@ -125,8 +129,8 @@ func appendUserTexts(texts [][]byte, m *kafka.Message) [][]byte {
 		texts = append(texts, m.Key)
 	}
 	for _, h := range m.Headers {
-		isOwn := h.Key == tableevent.StreamHeader || h.Key != tableevent.ContextHeader && slices.Contains(originHeaders, h.Key)
-		if !isOwn {
+		isOwn := h.Key == tableevent.StreamHeader || slices.Contains(originHeaders, h.Key)
+		if !isOwn || h.Key == tableevent.ContextHeader {
 			texts = append(texts, h.Value)
 		}
 	}

@@ -47,8 +47,8 @@ func (r *maskRun) file(fields, ofCopy, ofEvents string) string {
 
 // deployBody deploys the Python function f, whose handler has a change c.
 func (r *maskRun) deployBody(body string) {
-	r.deployPythonText("f", "from millrace import ConfigKey, on_change\n@on_change(name='f', config=[ConfigKey('url')])\n"+
-		"def handle(c):\n    "+body+"\n    return c\n", "none")
+	r.deployPythonText("f", "from millrace import ConfigKey, on_change\n"+
+		"@on_change(name='f', config=[ConfigKey('url')])\ndef handle(c):\n    "+body+"\n    return c\n", "none")
 }
 
 func (r *maskRun) holds() (tables []string, status api.PipelineStatus) {
@@ -249,7 +249,8 @@ func TestProtect(t *testing.T) {
 	} {
 		plan := r.pipeline("plan", "-f", "-")
 		plan.Stdin = strings.NewReader(r.file(fields, "", ""))
-		if out, err := plan.CombinedOutput(); err == nil || !strings.Contains(strings.Join(strings.Fields(string(out)), " "), cause) {
+		out, err := plan.CombinedOutput()
+		if err == nil || !strings.Contains(strings.Join(strings.Fields(string(out)), " "), cause) {
 			t.Errorf("%s: got %v, want a refusal with %q:\n%s", fields, err, cause, out)
 		}
 	}

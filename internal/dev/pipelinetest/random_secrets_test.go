@@ -20,6 +20,7 @@ type secretRun struct {
 	// The present names in the source, and the types of its columns.
 	table, email, note string
 	isBoolean          bool
+	isHarmed           bool
 	// further declares the added columns.
 	further string
 	// The draws that define the pipeline. edits counts its harmless changes.
@@ -40,7 +41,7 @@ var secretEvents = []secretEvent{
 	{"wider type", false, func(r *secretRun) { r.retype(r.email, "varchar(200)") }},
 	{"edit", false, func(r *secretRun) { r.edits++; r.applySteps() }},
 	{"replay", false, (*secretRun).replay},
-	{"reload", false, func(r *secretRun) { output(r.t, r.pipeline("table", "reload", "p", r.table)) }},
+	{"reload", false, func(r *secretRun) { output(r.t, r.pipeline("table", "reload", "p", r.reloadable())) }},
 	{"kill", false, func(r *secretRun) { r.Kill(); r.insert(); r.start() }},
 	{"renamed address", true, func(r *secretRun) { r.email = r.rename(r.email) }},
 	{"swapped columns", true, (*secretRun).swapColumns},
@@ -153,6 +154,7 @@ func (r *secretRun) applySteps() {
 func (r *secretRun) happen(e secretEvent) {
 	r.script = append(r.script, e.name)
 	e.run(r)
+	r.isHarmed = r.isHarmed || e.isHarmful
 	r.insert()
 }
 
@@ -172,6 +174,14 @@ func (r *secretRun) insert() {
 }
 
 func (r *secretRun) alter(change string) { r.write("ALTER TABLE " + r.table + " " + change) }
+
+// reloadable returns a table that the pipeline knows. It may not have seen a new name yet.
+func (r *secretRun) reloadable() string {
+	if r.isHarmed {
+		return "orders"
+	}
+	return r.table
+}
 
 func (r *secretRun) rename(column string) (next string) {
 	r.alter("RENAME COLUMN " + column + " TO " + column + "x")

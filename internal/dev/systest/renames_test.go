@@ -28,7 +28,8 @@ func TestRenamesDoNotDefeatMasks(t *testing.T) {
 			renameColumn, columnCause, "u", "w",
 		},
 		"table": {
-			false, `{mapping: 'row.change("v", "*")', tables: [u]}`, "RENAME TABLE u TO x", ".x: the table was renamed from", "x", "v",
+			false, `{mapping: 'row.change("v", "*")', tables: [u]}`, "RENAME TABLE u TO x",
+			".x: the table was renamed from", "x", "v",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -26,9 +26,10 @@ type newFields struct {
 // observe takes each change with the versions of its table: as last described, before the change,
 // and after it. The first two are nil for a new table.
 func (f *newFields) observe(ch *change, described, before, after *table) {
+	isPresent := func(name string) bool { return find(ch.fields, name) != nil }
 	for i := 0; i < len(ch.fields) && len(f.lacking) > 0; i++ {
-		if lacking := f.lacking[ch.fields[i].name]; len(lacking) > 0 {
-			f.lacking[ch.fields[i].name] = slices.DeleteFunc(lacking, func(name string) bool { return find(ch.fields, name) != nil })
+		if name := ch.fields[i].name; len(f.lacking[name]) > 0 {
+			f.lacking[name] = slices.DeleteFunc(f.lacking[name], isPresent)
 		}
 	}
 	isJSON := slices.ContainsFunc(ch.fields, func(v value) bool { return v.json != nil })
@@ -46,7 +47,7 @@ func (f *newFields) observe(ch *change, described, before, after *table) {
 		for _, c := range after.Columns {
 			wasExpected := before.has(c.Name) && !isDefining || stemOf(c.Name) == stemOf(field.name)
 			isExtracted := after.slots[c.Name].declared != nil && after.slots[c.Name].declared.from != ""
-			if !wasExpected || isExtracted || find(ch.fields, c.Name) != nil || !after.isOffered(c.Name) {
+			if !wasExpected || isExtracted || isPresent(c.Name) || !after.isOffered(c.Name) {
 				continue
 			}
 			f.lacking[field.name] = append(f.lacking[field.name], c.Name)

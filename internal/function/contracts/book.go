@@ -47,7 +47,8 @@ func (b *Book) remove(c *Contract) {
 	delete(b.contracts, c.Key)
 	delete(b.described, c.Key)
 	b.unsaved[c.Key] = nil
-	b.byTable[c.Table] = slices.DeleteFunc(slices.Clone(b.byTable[c.Table]), func(other *Contract) bool { return other == c })
+	isSame := func(other *Contract) bool { return other == c }
+	b.byTable[c.Table] = slices.DeleteFunc(slices.Clone(b.byTable[c.Table]), isSame) // a caller ranges over the list
 	if len(b.byTable[c.Table]) == 0 {
 		delete(b.byTable, c.Table)
 	}
@@ -95,8 +96,6 @@ func (b *Book) setPending(c *Contract, issues []Issue) {
 		b.touch(c)
 	}
 }
-
-func (b *Book) isAccepted(c *Contract, i Issue) bool { return b.IsAccepted(c.Step, c.Table, i) }
 
 // IsAccepted reports whether a user has accepted an issue. One command must be enough for one change,
 // although the first step that holds a table hides it from the later ones. So all steps of the connector

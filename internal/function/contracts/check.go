@@ -29,7 +29,9 @@ func (b *Book) Check(step *Step, s Sighting) Verdict {
 	if step.Hides && c.Appeared {
 		b.checkNewTable(step, c, s, &v)
 	}
-	v.Issues = slices.DeleteFunc(v.Issues, func(i Issue) bool { return b.isAccepted(c, i) || c.isWaived(&step.Needs, i) })
+	v.Issues = slices.DeleteFunc(v.Issues, func(i Issue) bool {
+		return b.IsAccepted(c.Step, c.Table, i) || c.isWaived(&step.Needs, i)
+	})
 	if s.Shape == nil && len(v.Issues) == 0 {
 		return v
 	}

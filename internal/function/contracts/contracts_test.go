@@ -120,26 +120,51 @@ func TestCheck(t *testing.T) {
 	const mask, filter = `row.change("email", "*")`, "row.deleted == 0"
 	for name, lines := range map[string][]string{
 		"harmless changes": {
-			mask, "users id email", "users id email:number note", "users id email memo<note", "users id email", "other id",
+			mask, "users id email", "users id email:number note", "users id email memo<note", "users id email",
+			"other id",
 		},
-		"unannounced rename": {mask, "users id email", "users id mail => missing", "users id mail => missing"},
+		"unannounced rename": {
+			mask, "users id email", "users id mail => missing", "users id mail => missing",
+		},
 		"rename, and the name is used again": {
-			mask, "users id email", "users id old<email email => renamed", "users id old email => renamed", "users id email",
+			mask, "users id email", "users id old<email email => renamed", "users id old email => renamed",
+			"users id email",
 		},
-		"swap":                  {mask, "users id email name", "users id name<email email<name => renamed"},
-		"swap of masked ones":   {mask + `.without("tel")`, "users email tel", "users tel<email email<tel"},
-		"swap in a condition":   {"row.a > row.b", "users a b", "users a<b b<a => renamed renamed"},
-		"corrected step":        {mask, "users id email", "users id mail<email => renamed", `edit row.without("mail")`, "users id mail"},
-		"unrelated edit":        {mask, "users id email", "users id mail => missing", "edit " + mask + `.with({"a": 1})`, "users id mail => missing"},
-		"rows before an edit":   {mask, "users id email", "users id mail<email => renamed", `edit row.without("mail")`, "users id mail", "users id email => missing"},
-		"rows before a column":  {mask, "users id", "users id email", "users id"},
-		"accepted drop":         {mask, "users id email", "users id => missing", "accept users", "users id", "users id note"},
-		"acceptance is no pass": {mask, "users id email", "users id => missing", "accept users", "users id email", "users id mail<email => renamed"},
-		"retired issues":        {mask, "users id email", "users id => missing", "edit row", "users id", "accept users", "edit " + mask, "users id => missing"},
-		"new type":              {filter, "users deleted:number", "users deleted:boolean => retyped", "edit !row.deleted", "users deleted:boolean"},
-		"wrong from the start":  {filter, "users deleted:boolean => incomparable"},
-		"no type yet":           {filter, "users deleted:", "users deleted:number"},
-		"wider time":            {"row.at != null", "users at:date", "users at:datetime"},
+		"swap": {mask, "users id email name", "users id name<email email<name => renamed"},
+		"swap of masked ones": {
+			mask + `.without("tel")`, "users email tel", "users tel<email email<tel",
+		},
+		"swap in a condition": {"row.a > row.b", "users a b", "users a<b b<a => renamed renamed"},
+		"corrected step": {
+			mask, "users id email", "users id mail<email => renamed", `edit row.without("mail")`, "users id mail",
+		},
+		"unrelated edit": {
+			mask, "users id email", "users id mail => missing", "edit " + mask + `.with({"a": 1})`,
+			"users id mail => missing",
+		},
+		"rows before an edit": {
+			mask, "users id email", "users id mail<email => renamed", `edit row.without("mail")`, "users id mail",
+			"users id email => missing",
+		},
+		"rows before a column": {mask, "users id", "users id email", "users id"},
+		"accepted drop": {
+			mask, "users id email", "users id => missing", "accept users", "users id", "users id note",
+		},
+		"acceptance is no pass": {
+			mask, "users id email", "users id => missing", "accept users", "users id email",
+			"users id mail<email => renamed",
+		},
+		"retired issues": {
+			mask, "users id email", "users id => missing", "edit row", "users id", "accept users", "edit " + mask,
+			"users id => missing",
+		},
+		"new type": {
+			filter, "users deleted:number", "users deleted:boolean => retyped", "edit !row.deleted",
+			"users deleted:boolean",
+		},
+		"wrong from the start": {filter, "users deleted:boolean => incomparable"},
+		"no type yet":          {filter, "users deleted:", "users deleted:number"},
+		"wider time":           {"row.at != null", "users at:date", "users at:datetime"},
 		"twins": {
 			mask, "users id email name city", "+part id email name city => twin", "+some id email => twin",
 			"+more id email name city zip => twin", "+again id mail name city => twin", "+cities id name",
@@ -150,33 +175,47 @@ func TestCheck(t *testing.T) {
 			mask, "users id email", "users id mail<email => renamed", "+part id mail => twin", "+cities id name",
 		},
 		"twin of a held table": {
-			mask, "users id email a b", "+new id mail a b => twin", "users id email c<a d<b", "+newer id mail a b => twin",
+			mask, "users id email a b", "+new id mail a b => twin", "users id email c<a d<b",
+			"+newer id mail a b => twin",
 		},
 		"usual columns": {
 			mask, "users id email created:instant updated:instant", "+posts id title created:instant updated:instant",
 			"+users_new id mail created:instant updated:instant => missing",
 		},
 		"function and a new name": {
-			"", "users id email", "learn email", "users_2<users id email => watch:email", "+users_3 id email => watch:email",
+			"", "users id email", "learn email", "users_2<users id email => watch:email",
+			"+users_3 id email => watch:email",
 			"users_2 id => missing", "drops", "users_4<users id email => bypasses",
 		},
 		"edit of an optional filter": {
 			"!has(row.a) || row.a != 1", "users a:number", "users_2 a:text", "users a:boolean => retyped",
 			"edit !has(row.a) || row.a != 2", "users a:boolean => retyped",
 		},
-		"settled rename":         {filter, "users tel", "users fax<tel", "users fax tel", `edit row.without("tel")`, "users fax tel"},
+		"settled rename": {
+			filter, "users tel", "users fax<tel", "users fax tel", `edit row.without("tel")`, "users fax tel",
+		},
 		"twin in two statements": {mask, "users id email", "+new id", "new id email => twin"},
-		"twin of a filtered one": {filter, "users id deleted:number", "+part id deleted:number => twin"},
-		"twin after an edit":     {mask, "users id email", "+part id email => twin", "edit " + mask + `.without("x")`, "part id email => twin"},
+		"twin of a filtered one": {
+			filter, "users id deleted:number", "+part id deleted:number => twin",
+		},
+		"twin after an edit": {
+			mask, "users id email", "+part id email => twin", "edit " + mask + `.without("x")`, "part id email => twin",
+		},
 		"twin after an upgrade":  {mask, "+part id email => twin", "+cities id"},
 		"no twin of an addition": {`row.with({"a": row.id})`, "users id", "+part id"},
-		"renamed table":          {mask, "users id email", "people<users id email => bypasses", "users_2<users id mail => missing"},
-		"table in the text":      {`table == "users" ? ` + mask + " : row", "users id email", "+users_2 id email => twin"},
+		"renamed table": {
+			mask, "users id email", "people<users id email => bypasses", "users_2<users id mail => missing",
+		},
+		"table in the text": {
+			`table == "users" ? ` + mask + " : row", "users id email", "+users_2 id email => twin",
+		},
 		"function": {
 			"", "users id email name", "learn email", "users id email title<name", "users id mail title => missing",
 			"users id email:JSON title => retyped", "+part id email title => twin",
 		},
-		"function that filters":   {"", "users id n:number", "drops", "users id n:boolean => retyped"},
+		"function that filters": {
+			"", "users id n:number", "drops", "users id n:boolean => retyped",
+		},
 		"function without a past": {"", "users id mail<email => renamed"},
 		"returning header": {
 			"", "users id email", "learn email", "users id email e_mail~email => renamed", "accept users",
@@ -184,7 +223,8 @@ func TestCheck(t *testing.T) {
 		},
 		"field of an unused column": {mask, "users id email a", "users id email a b~a"},
 		"field beside the other name": {
-			mask + `.change("mail", "*")`, "users id email", "users id email mail~email", "users id email mail zip~email",
+			mask + `.change("mail", "*")`, "users id email", "users id email mail~email",
+			"users id email mail zip~email",
 			"users id email mail zip x~email x~mail => renamed renamed",
 		},
 	} {

@@ -51,7 +51,8 @@ func (i Issue) String() string {
 	case Retyped:
 		return fmt.Sprintf("the type of column %s has changed from %s to %s", i.Column, i.Was, i.Now)
 	case Incomparable:
-		return fmt.Sprintf("column %s has the type %s, and is compared with a constant of type %s", i.Column, i.Now, i.Was)
+		return fmt.Sprintf("column %s has the type %s, and is compared with a constant of type %s",
+			i.Column, i.Now, i.Was)
 	case Renamed:
 		return fmt.Sprintf("the table has column %s in place of %s", i.Other, i.Column)
 	case Bypasses:

@@ -28,7 +28,8 @@ type acceptance struct {
 
 func noteOf(prefix string, key Key, content any) connectors.Note {
 	value, _ := json.Marshal(content) // it has only text, numbers and flags
-	return connectors.Note{Name: fmt.Sprintf("%s%.12x", prefix, sha256.Sum256(fmt.Appendf(nil, "%q", key))), Value: value}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", key))
+	return connectors.Note{Name: fmt.Sprintf("%s%.12x", prefix, sum), Value: value}
 }
 
 func decodeAll[T any](notes map[string]json.RawMessage, prefix string) (all []*T, _ error) {

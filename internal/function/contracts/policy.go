@@ -85,7 +85,8 @@ func (r *Rules) Matches(pattern, table string) bool {
 // StepOf returns the check of a later step.
 func (r *Rules) StepOf(use Use) Step {
 	definition, _ := json.Marshal(Use{Tables: use.Tables, Needs: use.Needs}) // it has only text and flags
-	return Step{ID: IDOf(string(definition)), Needs: use.Needs, Gets: func(t Table) bool { return r.Matches(use.Tables, t.Name) }}
+	gets := func(t Table) bool { return r.Matches(use.Tables, t.Name) }
+	return Step{ID: IDOf(string(definition)), Needs: use.Needs, Gets: gets}
 }
 
 // IsRemoved reports whether a table is no longer part of the pipeline.

@@ -105,7 +105,7 @@ func (b *Book) findOriginal(step *Step, s Sighting) (original *Contract, isFound
 			continue
 		}
 		isHeldCopy := c == own && !gets && c.isHeldAsWhole()
-		isBetter := original == nil || c.Table < original.Table
+		isBetter := original == nil || c.precedes(original)
 		if isBetter && c.isOriginalOf(&step.Needs, s) && (isHeldCopy || step.Gets(c.table())) {
 			original = c
 		}
@@ -115,6 +115,14 @@ func (b *Book) findOriginal(step *Step, s Sighting) (original *Contract, isFound
 		return nil, slices.ContainsFunc(step.Masks, s.Shape.has)
 	}
 	return original, original != nil
+}
+
+// precedes orders the originals of one twin, so that its message stays the same.
+func (c *Contract) precedes(other *Contract) bool {
+	if c.isHeldAsWhole() != other.isHeldAsWhole() {
+		return other.isHeldAsWhole()
+	}
+	return c.Table < other.Table
 }
 
 // usedColumns returns the columns of a shape that the step is known to use in a table.
@@ -181,7 +189,8 @@ func (c *Contract) resembles(n *Needs, s Sighting, columns []string) bool {
 	case c.isHeldAsWhole(): // the step does not know which of its columns matter
 		return isMostOf(max(ownTelling, l.telling))
 	case l.sharedUsed > 0:
-		return isMostOf(min(ownTelling, l.telling)) || shared == len(columns) && shared == len(s.Shape)
+		isMostOfAll := 4*shared >= 3*min(len(columns), len(s.Shape)) && l.sharedTelling > 1
+		return isMostOfAll || isMostOf(min(ownTelling, l.telling)) || shared == len(columns) && shared == len(s.Shape)
 	case l.used == 0 || l.sharedOthers < l.others || len(s.Shape) == shared:
 		return false
 	}

@@ -19,9 +19,29 @@ func (a *announcer[K]) formerNames(d *Description) cdc.Former {
 	if e != nil {
 		scratch := *e // define advances LastColumn
 		f.Schema, f.Name = e.Schema, e.Name
-		e.addFormerColumns(&f, scratch.define(d).Columns)
+		next := scratch.define(d).Columns
+		e.addFormerColumns(&f, next)
+		if !a.LogsDDL {
+			addMovedColumns(&f, e.Definition.Columns, next)
+		}
 	}
 	return f
+}
+
+// addMovedColumns finds a swap of names that the catalog no longer shows, as after a drop of the table.
+// The log has only names, but a database without DDL in its log never reorders columns.
+func addMovedColumns(f *cdc.Former, last, next []connectors.ColumnDefinition) {
+	common := func(columns, others []connectors.ColumnDefinition) []connectors.ColumnDefinition {
+		return slices.DeleteFunc(slices.Clone(columns), func(c connectors.ColumnDefinition) bool {
+			return !slices.ContainsFunc(others, func(other connectors.ColumnDefinition) bool { return other.ID == c.ID })
+		})
+	}
+	last, next = common(last, next), common(next, last)
+	for i := range min(len(last), len(next)) {
+		if name := next[i].Name; next[i].ID != last[i].ID && f.Columns[name] == nil {
+			f.Columns[name], f.Uncertain = []string{last[i].Name}, true
+		}
+	}
 }
 
 // addFormerColumns maps renamed columns to their former names. A new column may be any of those
