@@ -11,7 +11,8 @@ func pipelineAcceptCommand(c *client) *cobra.Command {
 	return &cobra.Command{
 		Use: "accept PIPELINE TABLE", Short: short, Args: cobra.ExactArgs(2),
 		Long: short + ". The steps stay as they are, so first check in millrace pipeline status that the change hides " +
-			"nothing from them. The next such change holds the table again.",
+			"nothing from them. A later change of the schema holds the table again. If you accept a protected " +
+			"value in another column, that column may have such values from then on.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			accepted, err := c.api().AcceptTable(cmd.Context(), args[0], args[1])
 			if err != nil {

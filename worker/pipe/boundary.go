@@ -39,6 +39,9 @@ func newBoundary(book *contractBook) (*boundary, error) {
 		return nil, nil
 	}
 	b := &boundary{checkpoint: newCheckpoint(book, steps...)}
+	for _, step := range steps[:len(protections)] {
+		step.AlsoProtects = b.protectsColumn
+	}
 	if len(protections) > 0 {
 		b.recent = &contracts.Recent{}
 		book.deps.Secrets.HideAlso(b.recent.Hide)
@@ -50,9 +53,11 @@ func (b *boundary) protects() bool { return b != nil && b.recent != nil }
 
 // Protects reports whether the task protects a column of a schema.table. f may be nil.
 func (f *Inline) Protects(table, column string) bool {
-	return f != nil && f.boundary.protects() && slices.ContainsFunc(f.boundary.steps, func(s *checkedStep) bool {
-		return s.Protects && s.Masks[0] == column && s.Gets(contracts.Table{Name: table})
-	})
+	return f != nil && f.boundary.protects() && f.boundary.protectsColumn(contracts.Table{Name: table}, column)
+}
+
+func (b *boundary) protectsColumn(t contracts.Table, column string) bool {
+	return slices.ContainsFunc(b.steps, func(s *checkedStep) bool { return s.Protects && s.Masks[0] == column && s.Gets(t) })
 }
 
 // enter returns the outcomes of the messages that must wait. A function can print the values of the

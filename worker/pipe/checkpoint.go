@@ -164,6 +164,9 @@ func sightingOf(m *kafka.Fetched, e *tableevent.Event) contracts.Sighting {
 		seen.Table = contracts.Table{Name: e.Name, Topic: m.Topic}
 	}
 	seen.Appeared = isStream && (e.Appeared || e.New)
+	if e.Definition != nil {
+		seen.ID = e.Definition.ID
+	}
 	if e.Rename == nil {
 		return seen
 	}
@@ -175,7 +178,7 @@ func sightingOf(m *kafka.Fetched, e *tableevent.Event) contracts.Sighting {
 		for _, from := range former.Columns[to] {
 			seen.Renames = append(seen.Renames, contracts.Rename{
 				From: from, To: to, Certain: !former.Guessed && !former.Uncertain,
-				Optional: slices.Contains(former.Optional, from),
+				Optional: slices.Contains(former.Optional, from), Event: e.Rename.ID,
 			})
 		}
 	}

@@ -385,7 +385,8 @@ func (p *Parking) noteFailure(q *parked.Queue, o *Outcome) {
 	if hide := p.Settings.Dead.Hide; hide != nil {
 		cause = hide(errors.New(cause)).Error()
 	}
-	if q == p.shared {
+	q.FailedTable = ""
+	if q == p.shared || o.table != q.Table {
 		q.FailedTable = o.table
 	}
 	q.Code = o.code

@@ -3,6 +3,7 @@ package pipe
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/function/parked"
@@ -37,7 +38,7 @@ func (p *Parking) report() {
 			f.Message = fmt.Sprintf("%s (parked rows of the table: %d)", f.Message, p.parkedKeys(q.Table))
 			f.Fix = fixForParkedRows(p.Pipeline, q.Table, q.Row)
 		}
-		found = append(found, f)
+		found = append(append(found, f), describeRenamed(q, f.Fix)...)
 		for _, table := range q.Shared {
 			if table != q.Table {
 				f.Table = table
@@ -52,6 +53,20 @@ func (p *Parking) report() {
 	if p.Steps != nil {
 		p.Steps.main.stopped.Store(countStopped(queues))
 	}
+}
+
+// describeRenamed returns a finding for each other name whose changes wait in a failed queue.
+func describeRenamed(q *parked.Queue, fix string) (found []connectors.Finding) {
+	for _, table := range q.Renamed {
+		if table == q.Table || q.Cause == "" || slices.Contains(q.Shared, table) {
+			continue
+		}
+		found = append(found, connectors.Finding{
+			Code: cmp.Or(q.Code, connectors.CodeStepFails), Table: table, Fix: fix,
+			Message: fmt.Sprintf("Table %s waits with table %s, because a rename links their names", table, q.Table),
+		})
+	}
+	return found
 }
 
 func describeQueue(q *parked.Queue) string {

@@ -3,6 +3,7 @@ package source
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -80,7 +81,7 @@ func renameOf(r *record.Record) (*tableevent.Rename, error) {
 	if at < 0 {
 		return nil, nil
 	}
-	var rename tableevent.Rename
+	rename := tableevent.Rename{ID: rand.Text()}
 	err := json.Unmarshal(r.Headers[at].Value, &rename.Former)
 	rename.Before.Topic, rename.After.Topic = rename.Former.Topic, r.Topic
 	return &rename, err

@@ -22,6 +22,7 @@ var codesWithoutCase = map[connectors.Code]string{
 	connectors.CodeAnswersDiffer:     "TestPaddedCopyOfRelease follows its fix",
 	connectors.CodeRowTooLarge:       "TestOversizedRowStopsNoOther follows its fix",
 	connectors.CodeStepFails:         "TestFailingSteps follows its fix",
+	connectors.CodeValueExposed:      "TestProtect follows its fix",
 	connectors.CodeRowsParked:        "TestFailingSteps follows its fix",
 	connectors.CodeRowRejected:       "TestRejectedRows follows its fix",
 	connectors.CodeUnapproved:        "TestChangesLoadLittle follows its fix",

@@ -106,9 +106,11 @@ var sourceAdviceCases = map[string]adviceCase{
 	},
 	"slot of a failed source": {
 		code: connectors.CodeLogRetention, options: "max_slot_wal_keep_size = 80MB", file: stepOnT,
+		// A source that tolerates errors cannot let one table wait.
+		prepare: func(r *adviceRun) { r.sourceKeys = ", config: {errors.tolerance: all}" },
 		cause: func(r adviceRun) {
 			r.write("ALTER TABLE t RENAME TO w; UPDATE w SET v = 5")
-			r.awaitProblem(connectors.CodeTaskFailed)
+			r.await("the failure of the source", func() bool { return r.parsedStatus().State == "failed" })
 			for range 4 {
 				r.write("UPDATE u SET v = v + 1")
 				atSource("SELECT pg_switch_wal()")(r)

@@ -25,6 +25,8 @@ type adviceRun struct {
 	// from is the source's URL, shape that of the target, and more has further targets.
 	from, shape, more string
 	broker            string
+	// sourceKeys has further keys of the source, each after a comma.
+	sourceKeys string
 	// proxy, inbox and documents are nil unless the case has prepared them.
 	proxy     *connectortest.Proxy
 	inbox     *inbox
@@ -207,13 +209,13 @@ var adviceCases = map[string]adviceCase{
 		},
 	},
 	"renamed table of a step": {
-		code: connectors.CodeTaskFailed, file: stepOnT,
+		code: connectors.CodeTableUncovered, file: stepOnT,
 		cause:  atSource("ALTER TABLE t RENAME TO w; UPDATE w SET v = 5"),
-		advice: "millrace apply",
+		advice: "Add it to the tables of a step",
 		follow: func(r adviceRun) { r.applyWith("", stepOnW) },
 	},
 	"renamed column of a sum": {
-		code: connectors.CodeTaskFailed, file: "steps: [{sum: {table: t, by: [v]}}]",
+		code: connectors.CodeContractBroken, file: "steps: [{sum: {table: t, by: [v]}}]",
 		cause:  atSource("ALTER TABLE t RENAME v TO w; UPDATE t SET w = 5"),
 		advice: "millrace apply", follow: func(r adviceRun) { r.applyWith("", "steps: [{sum: {table: t, by: [w]}}]") },
 	},
@@ -265,8 +267,8 @@ func (c adviceCase) start(t *testing.T) (r adviceRun) {
 }
 
 func (r adviceRun) fileWith(params, keys string) string {
-	return fmt.Sprintf("pipeline: copy\nsources: [{url: %q}]\ntargets: [{name: a, url: %q, shape: %s}, %s]\n%s",
-		r.from+params, r.tg.url, cmp.Or(r.shape, "mirror"), r.more, keys)
+	return fmt.Sprintf("pipeline: copy\nsources: [{url: %q%s}]\ntargets: [{name: a, url: %q, shape: %s}, %s]\n%s",
+		r.from+params, r.sourceKeys, r.tg.url, cmp.Or(r.shape, "mirror"), r.more, keys)
 }
 
 func (r adviceRun) applyWith(params, keys string) { r.apply(r.fileWith(params, keys)) }

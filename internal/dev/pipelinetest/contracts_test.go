@@ -233,6 +233,38 @@ func TestFunctionContracts(t *testing.T) {
 	r.requireNoSecret()
 }
 
+// After a swap of names, the edit that follows it is enough.
+func TestEditsFollowSwaps(t *testing.T) {
+	r := newMaskRun(t, "postgres")
+	r.write("CREATE TABLE a (id int PRIMARY KEY, pin text, nick text)", "INSERT INTO a VALUES (1, 'secret-1', 'Anna')",
+		"CREATE TABLE b (id int PRIMARY KEY, city text)", "INSERT INTO b VALUES (1, 'Bonn')")
+	apply := func(table, column string) {
+		r.apply(r.file(fmt.Sprintf(`protect: [%s.%s], steps: [{mapping: 'row.change("%[2]s", "***")', tables: [%[1]s]}]`,
+			table, column), "", ""))
+		r.wait("p")
+	}
+	apply("a", "pin")
+	r.write("ALTER TABLE a RENAME pin TO x; ALTER TABLE a RENAME nick TO pin; ALTER TABLE a RENAME x TO nick",
+		"INSERT INTO a VALUES (2, 'secret-2', 'Bert')")
+	r.requireHeld("column nick in place of pin")
+	r.requireRefusal("could show protected values", "preview", "p", "a")
+	apply("a", "nick")
+
+	r.write("ALTER TABLE a RENAME TO x; ALTER TABLE b RENAME TO a; ALTER TABLE x RENAME TO b",
+		"INSERT INTO b VALUES (3, 'secret-3', 'Cleo')", "INSERT INTO a VALUES (2, 'Ulm')")
+	r.requireHeld("holds table public.")
+	apply("b", "nick")
+	r.copied.expect(t, "SELECT string_agg(nick || pin, ' ' ORDER BY id) FROM b", "***Anna ***Bert ***Cleo")
+	r.copied.expect(t, "SELECT count(city) FROM a", "2")
+
+	r.write("ALTER TABLE b RENAME TO members", "INSERT INTO members VALUES (4, 'secret-4', 'Dora')")
+	r.requireHeld("renamed from public.b")
+	output(t, r.pipeline("accept", "p", "members"))
+	r.requireHeld("The setting protect holds the row")
+	apply("members", "nick")
+	r.requireNoSecret()
+}
+
 // I11: a protected value reaches no topic, target, log or status.
 func TestProtect(t *testing.T) {
 	r := newMaskRun(t, "postgres")

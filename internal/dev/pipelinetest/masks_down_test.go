@@ -32,7 +32,8 @@ func (r *outageRun) behind(address string) string {
 }
 
 func (r *outageRun) add(kind string) {
-	t, address, keys := r.t, "", ""
+	t := r.t
+	var address, keys string
 	switch kind {
 	case "http":
 		r.hook, address = httpInbox(t)

@@ -280,7 +280,8 @@ var pipelineShards = []suite{
 	},
 	{
 		name: "contracts", subject: "masks, filters and protected columns under schema changes",
-		tests: selection{pipelinetest: "TestRandomSecrets TestContractsBehindTheSource TestContractsOfDocuments"},
+		tests: selection{pipelinetest: `
+			TestRandomSecrets TestContractsBehindTheSource TestContractsOfDocuments TestEditsFollowSwaps`},
 	},
 	{
 		name: "repairs", subject: "the cost of repairs in large tables",

@@ -26,6 +26,8 @@ const AnyColumn = "\x00"
 // could not see it otherwise.
 type Rename struct {
 	Former Former `json:"former"`
+	// ID tells a repeated event from a later rename with the same names.
+	ID string `json:"id,omitempty"`
 	// Before and After are for the workers of c68b41e1, which match the tables of steps against them.
 	Before Place `json:"before"`
 	After  Place `json:"after"`

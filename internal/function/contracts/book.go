@@ -160,8 +160,12 @@ func (b *Book) contractFor(step *Step, s Sighting) *Contract {
 		c.Appeared = true
 		b.touch(c)
 	}
-	if s.Former.Name != "" && step.Gets(s.Former) && c.Former != s.Former {
+	if s.Former.Name != "" && c.Former != s.Former && b.hasGotFormer(step, s) {
 		b.followRename(c, s.Former)
+	}
+	if s.ID != "" && step.Gets(s.Table) && !slices.Contains(c.IDs, s.ID) {
+		c.IDs = append(c.IDs[max(0, len(c.IDs)-tableIDsMax+1):], s.ID)
+		b.touch(c)
 	}
 	if c.Upstream != step.Upstream && s.Shape != nil {
 		c.Upstream = step.Upstream
@@ -180,6 +184,17 @@ func (b *Book) contractFor(step *Step, s Sighting) *Contract {
 	return c
 }
 
+// tableIDsMax bounds Contract.IDs. A swap of two names needs two.
+const tableIDsMax = 4
+
+// hasGotFormer reports whether a renamed table has passed through the step before. After a swap of two
+// names and an edit, the step's table can have the name that the other one has had.
+func (b *Book) hasGotFormer(step *Step, s Sighting) bool {
+	former := b.contracts[Key{b.host, step.ID, s.Former.Name}]
+	isAnother := former != nil && len(former.IDs) > 0 && s.ID != "" && !slices.Contains(former.IDs, s.ID)
+	return step.Gets(s.Former) && !isAnother
+}
+
 // newContract begins with the knowledge of the table's other contracts. So an edit of a step does not
 // end a wait, unless it removes the cause.
 func (b *Book) newContract(step *Step, s Sighting) *Contract {
@@ -188,7 +203,7 @@ func (b *Book) newContract(step *Step, s Sighting) *Contract {
 	}
 	for _, other := range b.byTable[s.Name] {
 		for _, r := range other.Renames {
-			c.inherit(r, other)
+			c.inherit(&step.Needs, r, other)
 		}
 		if other.Former.Name != "" {
 			c.Former = other.Former
@@ -208,14 +223,24 @@ func (b *Book) newContract(step *Step, s Sighting) *Contract {
 	return c
 }
 
+// settledEvent is the Rename.Event of no announcement.
+const settledEvent = "-"
+
 // inherit copies a rename from another contract of the table. It is settled unless it holds the table there.
-func (c *Contract) inherit(r Rename, other *Contract) {
-	isPending := func(i Issue) bool { return i.Fault == Renamed && i.Other == r.To }
-	r.Settled = !slices.ContainsFunc(other.Pending, isPending)
+func (c *Contract) inherit(n *Needs, r Rename, other *Contract) {
+	holdsFor := func(newName string) bool {
+		return slices.ContainsFunc(other.Pending, func(i Issue) bool { return i.Fault == Renamed && i.Other == newName })
+	}
+	r.Settled = !holdsFor(r.To)
+	// The held event comes again, and must count for the step. But if the user has just moved the step
+	// to the name From, its former meaning does not matter.
+	if isAdapted := other.Retired && holdsFor(r.From) && n.names(r.From); r.Settled && !isAdapted {
+		r.Event = settledEvent
+	}
 	at := slices.IndexFunc(c.Renames, func(own Rename) bool { return own.From == r.From && own.To == r.To })
 	if at < 0 {
 		c.Renames = append(c.Renames, r)
-	} else if !r.Settled {
+	} else if !r.Settled || c.Renames[at].Settled && r.Event != settledEvent {
 		c.Renames[at] = r
 	}
 }

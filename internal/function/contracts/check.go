@@ -25,6 +25,9 @@ func (b *Book) Check(step *Step, s Sighting) Verdict {
 	gets := step.Gets(s.Table)
 	if gets && s.Shape != nil {
 		v = Verdict{Issues: c.shapeIssues(&step.Needs, s.Shape), Watches: c.watches(&step.Needs, s.Shape)}
+		v.Issues = slices.DeleteFunc(v.Issues, func(i Issue) bool {
+			return i.Fault == Renamed && step.AlsoProtects != nil && step.AlsoProtects(s.Table, i.Other)
+		})
 	}
 	if step.Hides && c.Appeared {
 		b.checkNewTable(step, c, s, &v)

@@ -11,6 +11,8 @@ type Contract struct {
 	Upstream string `json:"upstream,omitempty"`
 	// Columns has all columns of the shapes that have passed. It is empty if the table bypasses the step.
 	Columns map[string]Column `json:"columns,omitempty"`
+	// IDs are those of the latest tables that the step has got under this name.
+	IDs []string `json:"ids,omitempty"`
 	// Latest has the sorted columns of the last shape, even if that has not passed.
 	Latest []string `json:"latest,omitempty"`
 	// Changes are the columns that a function has changed or removed. Opaque means that it may use
@@ -133,7 +135,8 @@ func (c *Contract) addRenames(n *Needs, renames []Rename) (changed bool) {
 			matters = slices.Contains(n.Masks, r.From) || slices.Contains(c.Changes, r.From)
 		}
 		r.Optional = false
-		if matters && !slices.Contains(c.Renames, r) {
+		isKnown := func(old Rename) bool { return old.From == r.From && old.To == r.To && old.Event == r.Event }
+		if matters && !slices.ContainsFunc(c.Renames, isKnown) {
 			c.Renames, changed = append(c.Renames, r), true
 		}
 	}

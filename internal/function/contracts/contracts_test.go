@@ -191,6 +191,11 @@ func TestCheck(t *testing.T) {
 			"!has(row.a) || row.a != 1", "users a:number", "users_2 a:text", "users a:boolean => retyped",
 			"edit !has(row.a) || row.a != 2", "users a:boolean => retyped",
 		},
+		"mask that follows a swap": {
+			mask, "users id email name", "users id name<email email<name => renamed", `edit row.without("name")`,
+			"users id name<email email<name", "users id name email",
+		},
+		"extract of masked columns": {mask + `.without("tel")`, "users id email tel a b c", "+part email tel x y => twin"},
 		"settled rename": {
 			filter, "users tel", "users fax<tel", "users fax tel", `edit row.without("tel")`, "users fax tel",
 		},

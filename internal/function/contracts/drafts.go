@@ -42,7 +42,7 @@ func (w *Watch) DraftValues(values [][]byte, rows convert.DraftView, from, to in
 
 // plainText returns a value's text, if steps get it exactly so.
 func plainText(family record.Family, d *record.Datum) (text []byte, ok bool) {
-	switch family { //nolint:exhaustive // the others need a decoder
+	switch family {
 	case record.FamilyChar, record.FamilyVarchar, record.FamilyText, record.FamilyUUID, record.FamilyDate:
 		return d.B, d.Kind == record.KindText && utf8.Valid(d.B)
 	case record.FamilyTinyInt, record.FamilySmallInt, record.FamilyMediumInt, record.FamilyInt, record.FamilyBigInt:

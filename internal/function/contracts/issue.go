@@ -119,14 +119,16 @@ func Advice(code connectors.Code, pipeline, table string) string {
 	accept := shell.Command("millrace pipeline accept", pipeline, table)
 	switch code { //nolint:exhaustive // the other codes are no holds
 	case connectors.CodeContractBroken:
-		return "The table's changes wait. Adapt the step, and any entry of protect, to the table. If the steps are " +
-			"right as they are, or you have deployed a corrected function, run " + accept
+		return "The table's changes wait. Adapt the step, and any entry of protect, with millrace apply. If the " +
+			"steps are right as they are, or you have deployed a corrected function, run " + accept
 	case connectors.CodeTableUncovered:
-		return "The table's changes wait. Add it to the step's tables, or leave it out with " +
-			shell.Command("millrace pipeline table remove", pipeline, table) + "\nTo copy it as it is, run " + accept
+		return "The table's changes wait. Add it to the tables of a step that fits it, or leave it out with " +
+			shell.Command("millrace pipeline table remove", pipeline, table) + "\nTo copy it as it is, with " +
+			"the values that steps hide in the other table, run " + accept
 	case connectors.CodeValueExposed:
-		return "The table's changes wait, and continue when the steps inside the source mask that value. If another " +
-			"column may have it, run " + accept + "\nTo discard the row's change, run " +
+		return "The table's changes wait, and continue when the steps inside the source mask that value: " +
+			"correct a mapping, or deploy or roll back a function. If it is in another column, and that column may " +
+			"have such values from now on, run " + accept + "\nTo discard the row's change, run " +
 			shell.Command("millrace pipeline parked skip", pipeline, table)
 	}
 	return ""

@@ -67,6 +67,8 @@ type Step struct {
 	Needs
 	// Gets reports whether a table passes through the step.
 	Gets func(t Table) bool
+	// AlsoProtects, for an entry of protect, reports whether another entry has a column. It may be nil.
+	AlsoProtects func(t Table, column string) bool
 	// Rules may be nil.
 	Rules *Rules
 }
@@ -99,6 +101,8 @@ type Table struct {
 // Sighting is a table as one message shows it.
 type Sighting struct {
 	Table
+	// ID identifies the table across renames. Only some events have it.
+	ID string
 	// Shape is nil if the message does not show the columns.
 	Shape Shape
 	// Appeared is true if the table is newer than its source.
@@ -116,6 +120,8 @@ type Rename struct {
 	To   string `json:"to"`
 	// Certain is false if the source knows only that one column has come as the other has gone.
 	Certain bool `json:"certain,omitempty"`
+	// Event identifies the announcement.
+	Event string `json:"event,omitempty"`
 	// Optional is true if records have lacked From before. It is not stored.
 	Optional bool `json:"-"`
 	// Settled is true if the rename has happened before the step's edit, and has then held no table.

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // A twin is a new table with the columns of one that a step masks or filters, its original: a detached
@@ -56,6 +58,8 @@ func (b *Book) holdBypassing(step *Step, s Sighting, issue Issue, v *Verdict) {
 	used := b.usedColumns(step, issue.Other, s.Shape)
 	isDocument := issue.Fault == Twin && len(used) == 1 && s.Shape[used[0]] == JSON
 	switch {
+	case step.Protects && len(used) > 0 && issue.Fault == Bypasses: // it is the protected table itself
+		v.Watches = append(v.Watches, Watch{Column: used[0]})
 	case step.Protects && len(used) > 0:
 		v.Watches = append(v.Watches, Watch{Column: used[0], Issue: issue})
 	case !step.Protects && len(used) > 0 && step.isCovered(s.Name, used):
@@ -142,7 +146,7 @@ type likeness struct {
 }
 
 func isTellingColumn(name string, kind Kind) bool {
-	return !strings.EqualFold(name, "id") && kind != Instant && kind != DateTime
+	return !strings.EqualFold(name, "id") && name != contract.RowColumn && kind != Instant && kind != DateTime
 }
 
 func (c *Contract) likenessOf(n *Needs, shape Shape, columns []string) (l likeness) {
@@ -188,6 +192,8 @@ func (c *Contract) resembles(n *Needs, s Sighting, columns []string) bool {
 		return false
 	case c.isHeldAsWhole(): // the step does not know which of its columns matter
 		return isMostOf(max(ownTelling, l.telling))
+	case l.sharedUsed > 1 && l.sharedUsed == l.used && len(n.Masks) > 1: // an extract of the masked columns
+		return true
 	case l.sharedUsed > 0:
 		isMostOfAll := 4*shared >= 3*min(len(columns), len(s.Shape)) && l.sharedTelling > 1
 		return isMostOfAll || isMostOf(min(ownTelling, l.telling)) || shared == len(columns) && shared == len(s.Shape)

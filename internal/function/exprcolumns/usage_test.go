@@ -124,8 +124,12 @@ func FuzzAnalyze(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		u := Analyze(text)
 		for _, sets := range [][2][]string{
-			{u.Masked, u.Unguarded}, {u.Unguarded, u.Overwritten}, {u.Old, u.Read}, {u.Optional, u.Read},
-			{u.Read, union(u.Required, u.Optional)}, {union(u.Read, u.Written(), u.Volatile), u.Mentions},
+			{u.Masked, u.Unguarded},
+			{u.Unguarded, u.Overwritten},
+			{u.Old, u.Read},
+			{u.Optional, u.Read},
+			{u.Read, union(u.Required, u.Optional)},
+			{union(u.Read, u.Written(), u.Volatile), u.Mentions},
 		} {
 			if len(without(sets[0], sets[1])) > 0 {
 				t.Errorf("%q is not within %q in %+v", sets[0], sets[1], u)

@@ -60,7 +60,7 @@ type Queue struct {
 	Slow bool `json:",omitempty"`
 	// Shared lists the tables in the queue if the tables of a target of whole transactions share it.
 	Shared []string `json:",omitempty"`
-	// FailedTable is the table of Row in such a queue.
+	// FailedTable is the table of Row in such a queue, or in one with renames.
 	FailedTable string `json:",omitempty"`
 	// OldestMS is the time of the first change. Earlier releases have stored only SinceMS.
 	OldestMS int64 `json:",omitempty"`

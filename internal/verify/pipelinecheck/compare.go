@@ -321,7 +321,7 @@ func (s *session) qualify(a *attempt, halted error, c derive.Comparison, plan co
 		a.cause = causeBusy
 	case a.structural && isBehind:
 		a.Result, a.Reason, a.cause = api.ProofUnknown, "the table is "+string(progress.State), causeBusy
-	case a.waits:
+	case a.waits || a.structural && slices.ContainsFunc(s.waitingTables(a.pair.id), a.pair.dependsOn):
 		a.unknown(mayExplain("changes of the table wait for a step", a.Reason))
 		a.cause = causeBusy
 	case c.Doubt != "":

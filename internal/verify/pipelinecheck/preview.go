@@ -45,6 +45,9 @@ func (s *Service) Preview(ctx context.Context, in api.PreviewRequest) (out *api.
 	if err != nil {
 		return nil, err
 	}
+	if err := s.refuseExposingPreview(ctx, p); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, previewTime)
 	defer cancel()
 	request := s.request(p, openRequest{IsPreview: true})

@@ -2,13 +2,38 @@ package pipelinecheck
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"slices"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/function/contracts"
+	"github.com/millrace/millrace/internal/pipeline"
 )
+
+// refuseExposingPreview refuses a preview while a table waits for its shape. Its protected values may then
+// be in a column that protect does not name. A draft with other entries is the user's correction.
+func (s *Service) refuseExposingPreview(ctx context.Context, draft *pipeline.Pipeline) error {
+	name := draft.Spec.Name
+	stored, err := s.cluster.Draft(ctx, name, nil)
+	if err != nil || len(draft.Spec.Protect) == 0 || !slices.Equal(draft.Spec.Protect, stored.Spec.Protect) {
+		return nil //nolint:nilerr // a new pipeline holds no table
+	}
+	status, err := s.cluster.Status(name)
+	if err != nil {
+		return err
+	}
+	for _, problem := range status.Problems {
+		if contracts.IsAboutTable(connectors.Code(problem.Code)) {
+			return fault.New(fault.Conflict, "A step holds table %s, so a preview could show protected values under a "+
+				"new name. End that wait first, or preview a file with the corrected protect", problem.Table)
+		}
+	}
+	return nil
+}
 
 // hideProtected replaces the protected values of a preview's source rows, in all its stages (I11).
 func hideProtected(t *api.PreviewedTable, watches []contracts.Watch) {
