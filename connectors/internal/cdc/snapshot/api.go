@@ -153,7 +153,16 @@ func (n *Snapshot[K, P, T]) SignalRow(table K, row record.Row) { n.signals.Signa
 // has both the reloads and the ID of the last request. The first call of a connector also makes its
 // first list of tables.
 func (n *Snapshot[K, P, T]) ServeRequests() {
-	n.announcer.listFirstNames(slices.AppendSeq(slices.Clone(n.loads.tables), n.log.Captured()), n.at)
+	a := n.announcer
+	if isUpgraded := a.isOn && a.first.names == nil; isUpgraded && a.Options.Shape.Stream {
+		// Steps learn their contracts from descriptions, and an idle table would never get another one.
+		for id := range n.log.Captured() {
+			if a.told.byName[id.String()] != nil {
+				n.owed.owe(id, true)
+			}
+		}
+	}
+	a.listFirstNames(slices.AppendSeq(slices.Clone(n.loads.tables), n.log.Captured()), n.at)
 	n.signals.ServeRequests()
 }
 
