@@ -19,8 +19,13 @@ import (
 // the judge. A metadata lock would be simpler, but it queues behind a waiting ALTER TABLE, and
 // needs SELECT.
 
-// catalogTries bounds the reads of a table that statements keep changing.
-const catalogTries = 10
+const (
+	// catalogTries bounds the reads of a table that statements keep changing. A migration can have
+	// hundreds of statements in a row.
+	catalogTries = 1000
+	// incompleteTries bounds the consecutive reads that lack a part of an unchanged table.
+	incompleteTries = 10
+)
 
 // catalog reads a table's columns and keys as they were at one moment. It returns nil if there is
 // no such table.
@@ -29,8 +34,7 @@ func (c *conn) catalog(ctx context.Context, id tableID) (*catalogTable, error) {
 	if err != nil {
 		return nil, err
 	}
-	var t *catalogTable
-	hasChanged := false
+	incomplete := 0
 	for range catalogTries {
 		all, _, err := c.queryCatalogs(ctx, "table_schema="+quoteText(id.db)+" AND table_name="+quoteText(id.name),
 			func(tableID) bool { return true })
@@ -41,20 +45,22 @@ func (c *conn) catalog(ctx context.Context, id tableID) (*catalogTable, error) {
 		if err != nil {
 			return nil, err
 		}
-		t = nil
+		var t *catalogTable
 		for _, t = range all { // one at most; its name may be written in another case
 			t.declared = after
 		}
-		isSame := isSameDeclaration(before, after)
-		if isSame && t.fits(after) {
+		switch {
+		case !isSameDeclaration(before, after):
+			before, incomplete = after, 0
+		case t.fits(after):
 			return t, nil
+		case incomplete == incompleteTries: // the user's privileges hide a part of it
+			return t, nil
+		default:
+			incomplete++
 		}
-		before, hasChanged = after, hasChanged || !isSame
 	}
-	if hasChanged {
-		return nil, connectors.Retriable(fmt.Errorf("cannot describe table %s: statements keep altering it", id))
-	}
-	return t, nil // the user's privileges hide a part of it
+	return nil, connectors.Retriable(fmt.Errorf("cannot describe table %s: statements keep altering it", id))
 }
 
 // catalogsOf is catalog for many tables of one database, which share their queries. It leaves out
