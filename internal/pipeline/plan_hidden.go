@@ -31,6 +31,9 @@ type hidingList struct {
 	unlisted string
 	// absence replaces the usual clause on a missing name, and advice the usual fix.
 	absence, advice string
+	// mayComeLater allows a name that resembles no column. As in Kafka Connect and Debezium, a config
+	// key may hide a column before it is added.
+	mayComeLater bool
 }
 
 func matchesFold(name string) func(string) bool {
@@ -60,12 +63,24 @@ func (p *planner) checkHiding(l hidingList) {
 			f.Fix = "Check the spelling in a delivered change. A misspelled name hides nothing."
 		case isStored:
 			f.Fix = "If the column was renamed, hide its new name. If it was dropped, remove the name."
+		case l.mayComeLater && !resemblesColumn(name, l.existing):
+			f.Fix = "If the column will be added later, keep the name. A misspelled name hides nothing."
 		case len(l.existing) > 0 || len(p.out.Tables) > 0: // otherwise the tables may not exist yet
 			severity = api.SeverityError
 		}
 		f.Message += suggestName(name, l.existing)
 		p.add(severity, l.part, f)
 	}
+}
+
+// resemblesColumn reports whether a name is close to an existing one, with or without its table.
+func resemblesColumn(name string, existing []string) bool {
+	withoutTable := func(name string) string { return name[strings.LastIndexAny(name, ".:")+1:] }
+	columns := make([]string, len(existing))
+	for i, column := range existing {
+		columns[i] = withoutTable(column)
+	}
+	return suggestName(name, existing) != "" || configdef.Nearest(withoutTable(name), columns) != ""
 }
 
 // suggestName returns a sentence that names a similar column, or "".

@@ -93,6 +93,7 @@ func (p *planner) checkColumnPatterns(ctx context.Context, c configLists) {
 			re, err := regexp.Compile("(?i)^(?:" + pattern + ")$") // the source's check refuses an invalid one
 			return func(column string) bool { return err != nil || re.MatchString(column) }
 		}
+		l.mayComeLater = true
 		l.advice = "Correct or remove the pattern. It must match the whole of schema.table.column, in a copied table."
 		if err != nil {
 			l.unlisted = "the source cannot list the excluded columns"
@@ -212,8 +213,9 @@ func (p *planner) checkTransformLists(c configLists, rows [][]mapping.Column, ta
 		for _, key := range hidingKeys[class] {
 			l := c.list(prefix + key)
 			l.existing, l.unlisted = slices.Concat(columns, envelopeMembers), unlisted
+			l.mayComeLater = true
 			if getsChanges && half != "Key" {
-				l.existing = envelopeMembers
+				l.existing, l.mayComeLater = envelopeMembers, false
 				l.subject = "The transform " + alias + " gets whole changes, and cannot reach their columns. It names"
 				l.absence = "a change has no such field"
 				l.advice = "Use a step instead, such as mapping: row.without(\"NAME\")."
