@@ -20,8 +20,8 @@ import (
 // Workers check and store the contracts of steps. This file gives them the parts of the definition that
 // they cannot see, and stores the changes that users accept.
 
-// withContracts returns members that have their contracts.Policy, and whether any has lacked it.
-// secret is that of the parked changes, which a source needs to hold a table.
+// withContracts returns members that have their contracts.Policy, and whether any has lacked one that
+// matters before the next edit. A source needs the secret of parked changes to hold a table.
 func (d *definition) withContracts(members []Member, secret string) (_ []Member, changed bool) {
 	members = slices.Clone(members)
 	for i, m := range members {
@@ -35,7 +35,7 @@ func (d *definition) withContracts(members []Member, secret string) (_ []Member,
 		if m.Role == api.RoleSource && c[config.ParkSecret] == "" {
 			c[config.ParkSecret] = secret
 		}
-		members[i].Config, changed = c, true
+		members[i].Config, changed = c, changed || len(policy.Later)+len(policy.Covers) > 0
 	}
 	return members, changed
 }
@@ -190,9 +190,6 @@ func (s *Service) Accept(ctx context.Context, name string, in api.Acceptance) (*
 }
 
 func (s *Service) continueAfterAcceptance(ctx context.Context, p *Pipeline, table string) error {
-	if err := s.cluster.Store(ctx, p, "accepted the change of table "+table); err != nil {
-		return err
-	}
 	for _, m := range p.Members {
 		if err := s.cluster.RestartFailed(ctx, m.Name); err != nil {
 			return err

@@ -131,6 +131,8 @@ type Shaping struct {
 	SkipUnchanged bool
 	// Stream means that the worker writes to a stream topic. The tables' topics are then only names, and stay distinct.
 	Stream bool
+	// HasContracts means that the worker checks the tables for later steps.
+	HasContracts bool
 	// UniqueAsKey means that a unique key takes the place of a missing primary key.
 	UniqueAsKey bool
 	// Topics are those that are there already.
@@ -205,6 +207,7 @@ func ParseShape(v configdef.Values) Shaping {
 	s := Shaping{
 		UpdateKeys: v.String(KeyKeyUpdates) == "update", topicReplace: v.String(KeyTopicReplace), Delimiter: v.String(KeyDelimiter),
 		Headers: v.Bool(KeyHeaders), SkipUnchanged: v.Bool(KeyUnchanged), Stream: HasStreamTopic(v),
+		HasContracts: v.Given()[keyStreamContracts] != "",
 	}
 	s.keys, _ = parseKeyRules(v.String(KeyKeyColumns)) // checked by the spec, as all here
 	if re := v.String(KeyTopicRegex); re != "" {

@@ -57,6 +57,9 @@ func EventRecord(topic string, e connectors.TableEvent) record.Record {
 	return record.Record{Topic: topic, Partition: record.AnyPartition, Value: &e}
 }
 
+// keyStreamContracts is config.StreamContracts, which the worker declares.
+const keyStreamContracts = "stream.contracts"
+
 // HasStreamTopic reports whether a config sets connectors.StreamTopicKey, which the worker declares.
 func HasStreamTopic(v configdef.Values) bool {
 	return strings.TrimSpace(v.Given()[connectors.StreamTopicKey]) != ""

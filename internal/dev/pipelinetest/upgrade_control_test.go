@@ -2,6 +2,7 @@ package pipelinetest
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -195,4 +196,38 @@ func unpackRelease(t *testing.T, archive string) string {
 	dir := t.TempDir()
 	output(t, exec.Command("tar", "-xzf", "../systest/testdata/"+archive, "-C", dir))
 	return dir
+}
+
+// A pipeline of the release gets its contracts without an edit, even for tables that have no changes.
+func TestUpgradeOfContracts(t *testing.T) {
+	if *releasedBin == "" {
+		t.Skip("SKIP: needs the programs of a release; make test-upgrade runs it")
+	}
+	u := newControlUpgrade(t, t.TempDir())
+	u.write(numberedRows+"3", "users")
+	u.write("CREATE TABLE {t} (id int PRIMARY KEY, name text, level int)", "cards")
+	u.launch(*releasedBin)
+	spec := u.spec("p")
+	spec.Tables, spec.Steps = nil, []api.PipelineStep{
+		{Mapping: `row.change("v", "*")`},
+		{Join: &api.PipelineJoin{Table: "users", With: map[string]api.JoinPart{
+			"card": {Table: "cards", On: "id=id", Columns: []string{"level"}},
+		}}},
+	}
+	check(t, u.applySpec(spec))
+	u.wait("p")
+	u.Kill()
+	u.launch(bin)
+	testkit.Eventually(t, *waitLimit, "the keys of this release", func() error {
+		source := strings.Fields(u.command("connector", "list"))
+		name := source[slices.IndexFunc(source, func(word string) bool { return strings.HasPrefix(word, "p.source.") })]
+		if keys := u.command("connector", "get", name); !strings.Contains(keys, "stream.contracts") {
+			return errors.New(keys)
+		}
+		return nil
+	})
+	u.wait("p")
+	u.write("DROP TABLE {t}; CREATE TABLE {t} (id int PRIMARY KEY, w text); INSERT INTO {t} VALUES (9, 'secret')", "users")
+	u.write("ALTER TABLE {t} DROP level", "cards")
+	u.awaitStatus("p", "Step 1 holds table shop.users", "Step 2 holds table shop.cards")
 }

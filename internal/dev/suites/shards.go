@@ -357,7 +357,7 @@ var releaseShards = []suite{
 	{
 		name: "upgrade-pipelines", subject: "stored data of all releases, and running pipelines of the last one",
 		targets: []string{"test-upgrade"},
-		byMake:  selection{pipelinetest: "TestUpgrade TestUpgradeOfControl TestUpgradeOfOrders"},
+		byMake:  selection{pipelinetest: "TestUpgrade TestUpgradeOfControl TestUpgradeOfOrders TestUpgradeOfContracts"},
 		tests: selection{
 			systest: "TestStoredByVersion1 TestStoredByVersion2 TestIcebergOfVersion2",
 			pipelinetest: `TestStoredByVersion3 TestStoredByVersion4 TestControlStoredByVersion4

@@ -154,16 +154,28 @@ func (n *Snapshot[K, P, T]) SignalRow(table K, row record.Row) { n.signals.Signa
 // first list of tables.
 func (n *Snapshot[K, P, T]) ServeRequests() {
 	a := n.announcer
-	if isUpgraded := a.isOn && a.first.names == nil; isUpgraded && a.Options.Shape.Stream {
-		// Steps learn their contracts from descriptions, and an idle table would never get another one.
-		for id := range n.log.Captured() {
-			if a.told.byName[id.String()] != nil {
-				n.owed.owe(id, true)
-			}
-		}
+	if a.isOn && a.Options.Shape.Stream {
+		n.describeForContracts()
 	}
 	a.listFirstNames(slices.AppendSeq(slices.Clone(n.loads.tables), n.log.Captured()), n.at)
 	n.signals.ServeRequests()
+}
+
+// describeForContracts describes the known tables again after an upgrade. Steps learn their contracts
+// from descriptions, and an idle table would never get another one. The config gets the contracts of
+// joins and sums only after the upgraded source has started, so that counts too.
+func (n *Snapshot[K, P, T]) describeForContracts() {
+	a := n.announcer
+	hasNewContracts := a.Options.Shape.HasContracts && !n.at.Events.hasContracts
+	if a.first.names != nil && !hasNewContracts {
+		return
+	}
+	n.at.Events.hasContracts = a.Options.Shape.HasContracts
+	for id := range n.log.Captured() {
+		if a.told.byName[id.String()] != nil {
+			n.owed.owe(id, true)
+		}
+	}
 }
 
 // Truncated notes a truncation in the log. A skipped one leaves old rows in the copies; a delivered

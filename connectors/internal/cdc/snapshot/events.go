@@ -19,6 +19,8 @@ type Events struct {
 	pages int
 	// hasFirstNames means that the note of firstNames belongs to this offset.
 	hasFirstNames bool
+	// hasContracts means that the tables have been described since the config got its contracts.
+	hasContracts bool
 	// inserts counts the rows from the log that extend has numbered.
 	inserts int64
 	// served is the highest ID of a connectors.ReloadRequest that has become reloads.
@@ -57,7 +59,7 @@ func (e *Events) Anew() *Events {
 	}
 	out := newEvents()
 	out.pages, out.inserts, out.hasJumped = e.pages, e.inserts, true
-	out.hasFirstNames = e.hasFirstNames
+	out.hasFirstNames, out.hasContracts = e.hasFirstNames, e.hasContracts
 	out.served, out.ordered, out.terms = e.served, e.ordered, maps.Clone(e.terms)
 	return out
 }
@@ -126,6 +128,9 @@ func (e *Events) encode(out map[string]any) {
 	if e.hasFirstNames {
 		state["first_names"] = true
 	}
+	if e.hasContracts {
+		state["contracts"] = true
+	}
 	if e.doubted {
 		state["doubted"] = true
 	}
@@ -153,6 +158,7 @@ func decodeEvents(offset map[string]any) *Events {
 	e.ordered, _ = strconv.ParseUint(fmt.Sprint(state["ordered"]), 10, 64)
 	e.doubted, _ = state["doubted"].(bool)
 	e.hasFirstNames, _ = state["first_names"].(bool)
+	e.hasContracts, _ = state["contracts"].(bool)
 	var terms reloadTerms
 	if text, ok := state["terms"].(string); ok && json.Unmarshal([]byte(text), &terms) == nil {
 		maps.Copy(e.terms, terms)
