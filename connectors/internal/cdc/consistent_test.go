@@ -12,15 +12,28 @@ import (
 )
 
 // keepAltering alters table t until stop is called. Its key stays id, and its last column is a or
-// b.
-func (c *capture) keepAltering() (stop func()) {
+// b. It gets at most 15 rounds ahead of the last call of progress, because a source describes a table
+// only when it has caught up with the table's statements.
+func (c *capture) keepAltering() (progress, stop func()) {
 	const key = "FOREIGN KEY (p) REFERENCES parent(id) ON DELETE CASCADE"
 	c.exec("CREATE TABLE parent(id int PRIMARY KEY)",
 		"CREATE TABLE t(id int PRIMARY KEY, p int, a int, CONSTRAINT f0 "+key+")", "CREATE INDEX i ON t(a)")
 	ctx, cancel := context.WithCancel(c.t.Context())
+	rounds := make(chan struct{}, 15)
+	progress = func() {
+		for len(rounds) < cap(rounds) {
+			rounds <- struct{}{}
+		}
+	}
+	progress()
 	var altering sync.WaitGroup
 	altering.Go(func() {
 		for n := 0; ctx.Err() == nil; n++ {
+			select {
+			case <-rounds:
+			case <-ctx.Done():
+				return
+			}
 			for _, change := range []string{
 				fmt.Sprintf("DROP %s f%d, ADD CONSTRAINT f%d %s", c.either("CONSTRAINT", "FOREIGN KEY"), n, n+1, key),
 				fmt.Sprintf("RENAME COLUMN %c TO %c", "ab"[n%2], "ba"[n%2]),
@@ -34,7 +47,7 @@ func (c *capture) keepAltering() (stop func()) {
 			}
 		}
 	})
-	return func() { cancel(); altering.Wait() }
+	return progress, func() { cancel(); altering.Wait() }
 }
 
 // checkAltered checks a description of the table of keepAltering.
@@ -51,8 +64,10 @@ func (c *capture) checkAltered(t *record.Table, d *connectors.TableDefinition) {
 
 func TestSurveyDuringAlter(t *testing.T) {
 	on(t, allServers, func(c *capture) {
-		defer c.keepAltering()()
+		progress, stop := c.keepAltering()
+		defer stop()
 		for range 30 {
+			progress()
 			survey, err := c.newTask().(connectors.Surveyor).Survey(c.t.Context(), c.config)
 			if connectors.IsRetriable(err) {
 				continue
@@ -67,7 +82,7 @@ func TestSurveyDuringAlter(t *testing.T) {
 
 func TestDescriptionsDuringAlter(t *testing.T) {
 	on(t, allServers, func(c *capture) {
-		stop := c.keepAltering()
+		progress, stop := c.keepAltering()
 		defer stop()
 		var last *connectors.TableDefinition
 		count := 0
@@ -76,6 +91,7 @@ func TestDescriptionsDuringAlter(t *testing.T) {
 				c.checkAltered(t.table, t.definition)
 				last = t.definition
 				count++
+				progress()
 			}
 		}
 		for range 4 { // a start reads all tables at once
