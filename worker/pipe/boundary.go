@@ -57,7 +57,8 @@ func (f *Inline) Protects(table, column string) bool {
 }
 
 func (b *boundary) protectsColumn(t contracts.Table, column string) bool {
-	return slices.ContainsFunc(b.steps, func(s *checkedStep) bool { return s.Protects && s.Masks[0] == column && s.Gets(t) })
+	protects := func(s *checkedStep) bool { return s.Protects && s.Masks[0] == column && s.Gets(t) }
+	return slices.ContainsFunc(b.steps, protects)
 }
 
 // enter returns the outcomes of the messages that must wait. A function can print the values of the
