@@ -15,6 +15,7 @@ func TestRenamesDoNotDefeatMasks(t *testing.T) {
 	const (
 		renameColumn = "ALTER TABLE u RENAME COLUMN v TO w"
 		columnCause  = "has column w in place of v"
+		computedName = "computed name in a later step"
 	)
 	for name, x := range map[string]struct {
 		postgres                            bool
@@ -23,7 +24,7 @@ func TestRenamesDoNotDefeatMasks(t *testing.T) {
 		"conditional mask": {
 			false, `{mapping: 'row.id > 1 ? row.change("v", "*") : row'}`, renameColumn, columnCause, "u", "w",
 		},
-		"computed name in a later step": { // the step may use any column
+		computedName: { // the step may use any column
 			true, `{mapping: row}, {mapping: '{"value": value.rows(r, r.change("v" + "", "*"))}'}`,
 			renameColumn, columnCause, "u", "w",
 		},
@@ -57,6 +58,10 @@ func TestRenamesDoNotDefeatMasks(t *testing.T) {
 			u.writes("CREATE TABLE u (id int PRIMARY KEY, v varchar(9), a text)", "INSERT INTO u VALUES (2, 'secret', 'a')")
 			apply(x.steps)
 			u.writes("ALTER TABLE u RENAME COLUMN a TO b", "INSERT INTO u VALUES (3, 'secret', 'b')")
+			if name == computedName {
+				u.isRefused("pipeline wait shop --timeout 3m", "has column b in place of a")
+				u.runs("pipeline accept shop u")
+			}
 			u.finds("u", "*,*")
 
 			u.writes(x.rename, "INSERT INTO "+x.table+" VALUES (4, 'secret', 'c')")
