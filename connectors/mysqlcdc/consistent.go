@@ -80,7 +80,8 @@ func (c *conn) catalogsOf(ctx context.Context, db string, names []string) (map[t
 		return nil, err
 	}
 	for id, t := range tables {
-		if t.declared, err = c.showCreate(ctx, id); err != nil {
+		t.declared, err = c.showCreate(ctx, id)
+		if err != nil {
 			return nil, err
 		}
 		if !isSameDeclaration(before[id], t.declared) || !t.fits(t.declared) {
@@ -110,7 +111,8 @@ func (c *conn) allCatalogs(ctx context.Context, keep func(tableID) bool) (map[ta
 		}
 	}
 	for _, id := range doubted {
-		if tables[id], err = c.catalog(ctx, id); err != nil {
+		tables[id], err = c.catalog(ctx, id)
+		if err != nil {
 			return nil, err
 		}
 		if tables[id] == nil {

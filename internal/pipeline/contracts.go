@@ -110,7 +110,7 @@ func templateNeeds(sink Member) []contracts.Use {
 	return []contracts.Use{{Step: contracts.TemplateStep, Needs: contracts.Needs{Reads: slices.Compact(columns)}}}
 }
 
-// coversOf leaves out functions, because nobody knows what one will do to a new table.
+// coversOf leaves out functions, because their effect on a new table is unknown.
 func coversOf(steps []Step) (covers []contracts.Cover) {
 	for _, step := range steps {
 		needs, isMapping := step.mappingNeeds()

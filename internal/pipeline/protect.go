@@ -102,7 +102,8 @@ func (p *planner) checkProtectedColumn(entry string) {
 			if c.Name != own.column || !matcher(own.tables)(t.Table) {
 				continue
 			}
-			if l.existing = append(l.existing, name); !p.mayMaskInSource(t, c.Name) {
+			l.existing = append(l.existing, name)
+			if !p.mayMaskInSource(t, c.Name) {
 				unmasked = append(unmasked, t.Table)
 			}
 		}

@@ -41,7 +41,7 @@ type changeRunner struct {
 	ignoresBefore bool
 	// oldRows is nil unless the handler also gets old rows.
 	oldRows *oldRowPolicy
-	// effects is nil unless contracts or comparisons need to know what the handler changes.
+	// effects is nil unless contracts or comparisons need the handler's changed columns.
 	effects *change.EffectLog
 	call    changeCall
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
-// noteNames adds what an event says about its table's names to c.names.
+// noteNames adds an event's table names to c.names.
 func (c *capture) noteNames(e *connectors.TableEvent, headers []record.Header) {
 	if e.Appeared {
 		c.names = append(c.names, e.Table.Name+" appeared")

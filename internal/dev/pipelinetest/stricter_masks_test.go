@@ -180,7 +180,7 @@ func TestStricterMaskCoversJoins(t *testing.T) {
 	history.expect(t, "SELECT count(DISTINCT id) FROM sales WHERE flat_email = '"+hashed("secret2")+"'", "2")
 }
 
-// No reader can run a new function on earlier records, so protect says what it hides.
+// A new function cannot run on earlier records, so protect must name its masked columns.
 func TestProtectCoversANewFunction(t *testing.T) {
 	testkit.Integration(t, "database servers and Python")
 	t.Parallel()

@@ -17,7 +17,7 @@ const lackingMax = 4000
 // newFields notes how a table has got its columns. Records announce no rename: one field is missing, and
 // another is new. The contract of a step decides whether that matters.
 type newFields struct {
-	// lacking has, for each column since the last description, those that no record has had together with it.
+	// lacking maps each column added since the last description to the columns never seen in its records.
 	lacking map[string][]string
 	// optional has the columns that a JSON record without new fields has lacked since the task's start.
 	optional map[string]bool

@@ -10,7 +10,7 @@ import (
 type Book struct {
 	host      string
 	contracts map[Key]*Contract
-	// byTable also has the contracts of former steps. described has those that can have a twin.
+	// byTable includes the contracts of removed steps. described lists the candidates for a twin's original.
 	byTable   map[string][]*Contract
 	described map[Key]*Contract
 	// accepted has the acceptances by table.
@@ -55,7 +55,7 @@ func (b *Book) remove(c *Contract) {
 }
 
 // deleteReplaced deletes a table's contracts with former steps, once a present step has described it.
-// The other new steps may still need those that have held it.
+// Contracts that have held the table stay, because other new steps may need them.
 func (b *Book) deleteReplaced(successor *Contract) {
 	for _, c := range b.byTable[successor.Table] {
 		if b.isPresent != nil && !b.isPresent(c.Step) && len(c.Pending) == 0 {

@@ -21,7 +21,7 @@ type Contract struct {
 	Opaque  bool     `json:"opaque,omitempty"`
 	// Inherited are the Changes under the table's former names.
 	Inherited []string `json:"inherited,omitempty"`
-	// Renames are those that the source has announced.
+	// Renames are the column renames announced by the source.
 	Renames []Rename `json:"renames,omitempty"`
 	// Appeared is true if the table is newer than its source.
 	Appeared bool `json:"appeared,omitempty"`
@@ -45,7 +45,7 @@ type Key struct {
 // Column is a column as the step has first got it.
 type Column struct {
 	Kind Kind `json:"kind,omitempty"`
-	// Since counts the shapes with new columns, up to the one that has brought this column.
+	// Since is the column's generation: 0 for the first shape, and one more for each shape that adds columns.
 	Since int `json:"since,omitempty"`
 }
 

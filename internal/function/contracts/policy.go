@@ -14,7 +14,7 @@ type Policy struct {
 	// Later are uses of columns behind the connector's steps: joins, sums and templates. These cannot
 	// hold a single table themselves.
 	Later []Use `json:"later,omitempty"`
-	// Covers are the steps that hide something, so that a twin which one of them gets can pass.
+	// Covers are the pipeline's masks and filters. A twin may pass if one of them applies to it.
 	Covers []Cover `json:"covers,omitempty"`
 	// Included and Excluded select the pipeline's tables. Included is empty for all.
 	Included string `json:"included,omitempty"`

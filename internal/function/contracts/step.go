@@ -73,8 +73,7 @@ type Step struct {
 	Rules *Rules
 }
 
-// isCovered reports whether other steps do to some columns of a table what this step does: mask them,
-// or filter by them.
+// isCovered reports whether other steps already mask or filter a table by the same columns as this step.
 func (s *Step) isCovered(table string, columns []string) bool {
 	var masked, read []string
 	for i := 0; s.Rules != nil && i < len(s.Rules.Covers); i++ {

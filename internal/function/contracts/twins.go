@@ -90,7 +90,7 @@ func (b *Book) doubtFunction(step *Step, c *Contract, s Sighting, issue Issue, v
 	}
 }
 
-// isBypassed reports whether a step that does something to one table leaves another alone.
+// isBypassed reports whether a step applies to the original table, but not to the other one.
 func isBypassed(step *Step, original, other Table) bool {
 	isNamed := func(t Table) bool { return slices.Contains(step.Names, shortName(t.Name)) }
 	if original.Name == other.Name || !step.Gets(original) {

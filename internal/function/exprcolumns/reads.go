@@ -43,7 +43,7 @@ type scope map[string]string
 // reads is the walk over all nodes. Its maps have the nodes' IDs as keys.
 type reads struct {
 	usage *Usage
-	// variables and columns say what a node stands for.
+	// variables and columns map a node's ID to its variable or column name.
 	variables, columns map[int64]string
 	// wholeUses has the nodes that may expose all columns. The walk over results removes the rows
 	// that only pass through.

@@ -115,7 +115,8 @@ func (k *Masker) rewrite(formats convert.Config, m *kafka.Fetched) (err error) {
 		return err
 	}
 	if k.codec == nil {
-		if k.codec, err = change.NewCodec(formats); err != nil {
+		k.codec, err = change.NewCodec(formats)
+		if err != nil {
 			return err
 		}
 	}
@@ -253,7 +254,8 @@ func (k *Masker) Row(topic string, row StateRow) change.Row {
 	})
 	out := make(change.Row, len(row.Fields))
 	for i, f := range row.Fields {
-		if out[i] = edited.Get(f.Name); out[i] == nil {
+		out[i] = edited.Get(f.Name)
+		if out[i] == nil {
 			out[i] = &change.Field{Name: f.Name}
 		}
 	}

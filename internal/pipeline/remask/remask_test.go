@@ -206,7 +206,8 @@ func TestKeysStayApart(t *testing.T) {
 	k := maskerOf(Policy{Protect: []string{"t.email"}}, Policy{})
 	keyOf := func(email, value string) string {
 		m := messageOf(`{"email":"`+email+`"}`, "")
-		if m.Value = nil; value != "" {
+		m.Value = nil
+		if value != "" {
 			m.Value = []byte(strings.Replace(string(canalOf("INSERT", value, "null").Value), `["id"]`, `["email"]`, 1))
 		}
 		got := rewritten(t, k, m)

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/format/change"
 )
 
-// action is what happens to a stored value.
+// action is the treatment of a stored value.
 type action uint8
 
 const (
@@ -333,7 +333,8 @@ func (u *upgrade) editObjects(like storedRow, text []byte) (_ []byte, ok bool) {
 	}
 	items := make([][]byte, len(list))
 	for i := range list {
-		if items[i], ok = u.editObjects(like, list[i]); !ok {
+		items[i], ok = u.editObjects(like, list[i])
+		if !ok {
 			return nil, false
 		}
 	}

@@ -33,7 +33,8 @@ func (a *announcer[K]) formerNames(d *Description) cdc.Former {
 func addMovedColumns(f *cdc.Former, last, next []connectors.ColumnDefinition) {
 	common := func(columns, others []connectors.ColumnDefinition) []connectors.ColumnDefinition {
 		return slices.DeleteFunc(slices.Clone(columns), func(c connectors.ColumnDefinition) bool {
-			return !slices.ContainsFunc(others, func(other connectors.ColumnDefinition) bool { return other.ID == c.ID })
+			hasSameID := func(other connectors.ColumnDefinition) bool { return other.ID == c.ID }
+			return !slices.ContainsFunc(others, hasSameID)
 		})
 	}
 	last, next = common(last, next), common(next, last)
