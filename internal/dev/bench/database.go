@@ -20,7 +20,23 @@ const (
 	secondMariaDB = mariadb + "-second"
 	// crowdedPostgres has slots and connections for 500 pipelines.
 	crowdedPostgres = postgres + "-crowded"
+	// These servers sync each commit to disk. coldMySQL can be a replica, and also reads most pages
+	// from disk.
+	durablePostgres = postgres + "-durable"
+	durableMariaDB  = mariadb + "-durable"
+	coldMySQL       = mySQL + "-cold"
 )
+
+var durableInnoDB = []string{"innodb_flush_log_at_trx_commit=1", "innodb_flush_method=O_DIRECT", "sync_binlog=1"}
+
+// serverOptions override the settings that all servers of a kind have.
+var serverOptions = map[string][]string{
+	secondMariaDB:   {"server-id=2"},
+	durablePostgres: {"fsync=on", "synchronous_commit=on", "max_connections=500"},
+	durableMariaDB:  durableInnoDB,
+	coldMySQL: append([]string{"server-id=2", "innodb_buffer_pool_size=8M", "replica_parallel_workers=16"},
+		durableInnoDB...),
+}
 
 // server is a running database server.
 type server struct {
@@ -34,9 +50,6 @@ func (e *env) database(ctx context.Context, name string) (server, error) {
 	}
 	kind, suffix, _ := strings.Cut(name, "-")
 	args := []string{kind, "up", "--instance", instance + suffix}
-	if name == secondMariaDB {
-		args = append(args, "--opt", "server-id=2")
-	}
 	if name == crowdedPostgres {
 		args = append(args, "--opt", "max_replication_slots=520", "--opt", "max_wal_senders=520",
 			"--opt", "max_connections=4000")
@@ -46,6 +59,9 @@ func (e *env) database(ctx context.Context, name string) (server, error) {
 	} else if kind != clickHouse {
 		args = append(args, "--opt", "innodb_buffer_pool_size=1G",
 			"--opt", "net_write_timeout=3600") // a busy machine reads slowly
+	}
+	for _, option := range serverOptions[name] {
+		args = append(args, "--opt", option)
 	}
 	out, err := e.servers(ctx, args...)
 	if err != nil {

@@ -9,6 +9,11 @@
 //
 //	go run ./internal/dev/bench -parts copy -routes postgres-postgres -systems pipeline,subscription -rounds 1
 //
+// The part conditions measures what loopback and a warm cache hide: a distant target, a target that
+// waits, random keys, a load beside changes, shards, and the memory for a long backlog:
+//
+//	go run ./internal/dev/bench -parts conditions -conditions distance:postgres:1000,waiting:hot -rounds 1
+//
 // The part slow measures functions and HTTP targets that wait for a service, beside the same handler
 // in a plain loop:
 //

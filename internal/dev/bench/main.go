@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,20 +30,23 @@ type options struct {
 	busyProcesses                      int
 	busyFor, frozenFor                 time.Duration
 	slowSeconds, transactions          int
+	bin, conditions                    string
+	changes                            int
+	quiet, roundTrip                   time.Duration
 }
 
 func main() {
 	var o options
 	var tables, parts, langs, targets string
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds")
-	flag.IntVar(&o.rows, "rows", 0, "rows of a table, instead of each table's own number; copy: of all tables")
+	flag.IntVar(&o.rows, "rows", 0, "rows of a table, instead of each table's own number; copy, conditions: of all tables")
 	flag.IntVar(&o.rate, "rate", 200, "rows/s of the latency's load")
 	flag.IntVar(&o.seconds, "seconds", 20, "how long the latency is measured")
 	flag.StringVar(&tables, "tables", "orders,tiny,wide,postgres", "tables to measure")
 	flag.StringVar(&targets, "targets", "postgres,mariadb,mysql", "sink: databases to load")
-	flag.StringVar(&parts, "parts", "copy,delay,fleet,slow,rates,latency,sink,decoder",
-		"what to measure: copy, delay, fleet, slow, rates, latency, sink, decoder, iceberg, failover, function, call, "+
-			"service, counting, join, keys, busy, frozen, idle; "+
+	flag.StringVar(&parts, "parts", "copy,conditions,delay,fleet,slow,rates,latency,sink,decoder",
+		"what to measure: copy, conditions, delay, fleet, slow, rates, latency, sink, decoder, iceberg, failover, "+
+			"function, call, service, counting, join, keys, busy, frozen, idle; "+
 			"plugin: Debezium in Kafka Connect and in Millrace")
 	flag.StringVar(&langs, "functions", "none,go,python", "function, call: ways to pass records on; none is a transform without a process")
 	flag.IntVar(&o.kills, "kills", 4, "failover: how often a leading worker is killed; others are killed 4 times as often, or half as often where it takes minutes")
@@ -57,6 +61,12 @@ func main() {
 	flag.StringVar(&o.cases, "cases", slowCases, "slow: cases as HANDLER:PLACE:LOAD, of go, python, typescript or http; "+
 		"step or target; even, tail, update, uncapped, hang, compute (only go) or memory")
 	flag.IntVar(&o.slowSeconds, "slow-seconds", 4, "slow: how long each rate is measured, after its warm-up")
+	flag.StringVar(&o.conditions, "conditions", allConditions,
+		"conditions: cases; the last part of distance and shards is a number of tables or shards")
+	flag.IntVar(&o.changes, "changes", 45_000, "conditions: changes of a backlog")
+	flag.DurationVar(&o.quiet, "quiet", 12*time.Second, "conditions: time without changes before a burst of distance")
+	flag.DurationVar(&o.roundTrip, "round-trip", 20*time.Millisecond, "conditions: round-trip time of distance")
+	flag.StringVar(&o.bin, "bin", "", "the millrace binary to measure, instead of bin/millrace")
 	flag.IntVar(&o.pipelines, "pipelines", 200, "idle: number of pipelines, at most 500")
 	flag.IntVar(&o.busyProcesses, "busy-processes", 40, "busy: number of processes that only compute")
 	flag.DurationVar(&o.busyFor, "busy-for", 5*time.Minute, "busy: how long they run beside one node, and beside three")
@@ -92,7 +102,7 @@ func run(ctx context.Context, o options) (err error) {
 	top := strings.TrimSpace(string(root))
 	e := &env{
 		scripts: filepath.Join(top, "internal/dev/testkit/servers/servers"),
-		bin:     filepath.Join(top, "bin/millrace"), top: top, dir: dir, profile: o.profile,
+		bin:     cmp.Or(o.bin, filepath.Join(top, "bin/millrace")), top: top, dir: dir, profile: o.profile,
 	}
 	if err := e.up(ctx); err != nil {
 		return err
@@ -103,6 +113,7 @@ func run(ctx context.Context, o options) (err error) {
 		run  func(context.Context, *env, options) error
 	}{
 		{"copy", copies},
+		{"conditions", conditions},
 		{"delay", delayBudget},
 		{"fleet", fleetLoads},
 		{"slow", slowFunctions},

@@ -46,6 +46,9 @@ type workload struct {
 	gtid string
 	// system names the system that copies it.
 	system string
+	// hot adds an update of the same row to each transaction of a burst. bursts counts them.
+	hot    bool
+	bursts int
 }
 
 // newWorkload creates both databases of a route, which has the form source-target.
@@ -63,6 +66,12 @@ func newWorkload(ctx context.Context, e *env, route string, tables, rows int) (w
 			return nil, err
 		}
 	}
+	return w, w.fill(ctx)
+}
+
+// fill creates the source's tables with their rows.
+func (w *workload) fill(ctx context.Context) error {
+	from, rows := w.from.kind, w.rows
 	numbers := fmt.Sprintf("generate_series(1, %d) seq", rows)
 	if from == mySQL {
 		zeros := fmt.Sprintf("concat('[', repeat('0,', %d), '0]')", rows-1)
@@ -71,17 +80,17 @@ func newWorkload(ctx context.Context, e *env, route string, tables, rows int) (w
 	if from == mariadb {
 		numbers = fmt.Sprintf("seq_1_to_%d", rows)
 		if err := w.from.db.QueryRowContext(ctx, "select @@gtid_binlog_pos").Scan(&w.gtid); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if err := w.createTables(ctx, &w.from); err != nil {
-		return nil, err
+		return err
 	}
 	values := "seq, 0, seq % 9999 / 7.0, now(), repeat(md5(concat(seq)), 3)"
 	if from == mySQL { // its newer versions have no md5
 		values = strings.Replace(values, "md5(concat(seq))", "left(sha2(seq, 256), 32)", 1)
 	}
-	return w, w.executeAll(ctx, slices.Values(w.each("insert into @ select "+values+" from "+numbers)))
+	return w.executeAll(ctx, slices.Values(w.each("insert into @ select "+values+" from "+numbers)))
 }
 
 // executeAll runs independent statements in the source, on two connections to shorten the set-up.
@@ -160,17 +169,24 @@ func (w *workload) changed(ctx context.Context) error {
 // await waits until a query gives a result in each table of the target. The tables need not exist yet.
 func (w *workload) await(ctx context.Context, query string, want int) error {
 	for _, q := range w.each(query) {
-		for {
-			got, err := w.to.value(ctx, q)
-			if err == nil && got == strconv.Itoa(want) {
-				break
-			}
-			if ended := backoff.Sleep(ctx, 25*time.Millisecond); ended != nil {
-				return fmt.Errorf("%s gives %s, not %d: %w", q, got, want, errors.Join(err, ended))
-			}
+		if err := w.to.await(ctx, q, want); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// await waits until a query gives a result.
+func (s *side) await(ctx context.Context, query string, want int) error {
+	for {
+		got, err := s.value(ctx, query)
+		if err == nil && got == strconv.Itoa(want) {
+			return nil
+		}
+		if ended := backoff.Sleep(ctx, 25*time.Millisecond); ended != nil {
+			return fmt.Errorf("%s gives %s, not %d: %w", query, got, want, errors.Join(err, ended))
+		}
+	}
 }
 
 // compare returns an error unless sums over all tables are equal on both sides.
