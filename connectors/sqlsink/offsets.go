@@ -63,14 +63,21 @@ func (t *offsetTable) takeOver(ctx context.Context, tp connectors.TopicPartition
 	return next, nil
 }
 
-// holds reports whether a partition has the task's epoch and at least this offset. Unlike takeOver,
-// it does not wait for a commit in flight. A read-only server proves nothing: after a failover, the
-// session may still be on the former primary.
-func (t *offsetTable) holds(ctx context.Context, tp connectors.TopicPartition, next int64) bool {
+// holds reports whether all partitions have the task's epoch and at least these offsets. Unlike
+// takeOver, it does not wait for a commit in flight. A read-only server proves nothing: after a
+// failover, the session may still be on the former primary.
+func (t *offsetTable) holds(ctx context.Context, committed map[connectors.TopicPartition]int64) bool {
+	if len(committed) == 0 {
+		return true
+	}
+	args := []any{t.tc.Connector, int64(t.tc.Epoch)}
+	for tp, next := range committed {
+		args = append(args, tp.Topic, tp.Partition, next)
+	}
+	const one = " OR topic=? AND kpartition=? AND greatest(next_offset,0)>=?"
 	rows, err := t.db.Texts(ctx, "SELECT '' FROM "+t.dialect.Quote(t.v.String(OffsetsTable))+
-		" WHERE connector=? AND topic=? AND kpartition=? AND epoch=? AND greatest(next_offset,0)>=? AND "+
-		t.traits.IsWritable, t.tc.Connector, tp.Topic, tp.Partition, int64(t.tc.Epoch), next)
-	return err == nil && len(rows) > 0
+		" WHERE connector=? AND epoch=? AND (false"+strings.Repeat(one, len(committed))+") AND "+t.traits.IsWritable, args...)
+	return err == nil && len(rows) == len(committed)
 }
 
 // settle finds out what became of a commit whose answer was lost: inserts must not be done twice.
@@ -117,14 +124,16 @@ func (t *offsetTable) store(ctx context.Context, tx sqldb.Transaction) error {
 	tps := slices.SortedFunc(maps.Keys(t.next), func(a, b connectors.TopicPartition) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
-	for _, tp := range tps {
-		mine, err := tx.Store(ctx, t.claim(tp, 0), t.next[tp])
-		if err != nil {
-			return t.failure("store offsets", err)
-		}
-		if !mine {
-			return notMine{tp}
-		}
+	offsets := make([]sqldb.Offset, len(tps))
+	for i, tp := range tps {
+		offsets[i] = sqldb.Offset{Claim: t.claim(tp, 0), Next: t.next[tp]}
+	}
+	refused, err := tx.StoreAll(ctx, offsets)
+	if err != nil {
+		return t.failure("store offsets", err)
+	}
+	if refused >= 0 {
+		return notMine{tps[refused]}
 	}
 	return nil
 }

@@ -22,8 +22,11 @@ var (
 	_ follow.ForgettingLedger  = (*streamTarget)(nil)
 )
 
-// ownersPerStatement bounds the size of a statement.
-const ownersPerStatement = 500
+// ownersPerStatement and ownersPerQuery bound the size of a write and of a read.
+const (
+	ownersPerStatement = 500
+	ownersPerQuery     = 20_000
+)
 
 // ledger implements follow.Ledger with rows of the table of states, so that it needs no further
 // privilege. These rows have the connector /owner and no target, which hides them from other queries.
@@ -105,7 +108,7 @@ func (l *ledger) ReadOwners(ctx context.Context, names []string) (map[string]gua
 		return nil, err
 	}
 	owners := map[string]guard.Owner{}
-	for part := range slices.Chunk(names, ownersPerStatement) {
+	for part := range slices.Chunk(names, ownersPerQuery) {
 		keys := make([]string, len(part))
 		for i, name := range part {
 			keys[i] = l.keyOf(name)

@@ -171,12 +171,42 @@ func (t *schema) columns(ctx context.Context, tgt *sqldb.Table) error {
 	if err != nil {
 		return t.failure("read columns of "+tgt.Name, err)
 	}
+	t.setColumns(tgt, list)
+	return nil
+}
+
+// expect reads together the columns of those tables that their next use would read one by one.
+func (t *schema) expect(ctx context.Context, names []string) error {
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		tgt := t.tables[name]
+		return tgt != nil && time.Since(tgt.Seen) < lookAge-expectAhead || t.dialect.CheckTable(name) != nil
+	})
+	if len(names) == 0 {
+		return nil
+	}
+	found, err := t.db.ColumnsOfAll(ctx, names)
+	if err != nil {
+		return connectors.Retriable(t.failure("read the columns of tables", err)) // it is no table's error
+	}
+	for name, list := range found {
+		if t.tables[name] == nil {
+			t.tables[name] = &sqldb.Table{Name: name}
+		}
+		t.setColumns(t.tables[name], list)
+	}
+	return nil
+}
+
+// expectAhead keeps the columns of a batch's tables from expiring while the batch is read.
+const expectAhead = 10 * time.Second
+
+func (t *schema) setColumns(tgt *sqldb.Table, list []sqldb.Column) {
 	tgt.Seen = time.Now()
 	if len(list) == 0 { // the table does not exist, so its next use must look for it again
 		tgt.Seen = time.Time{}
 	}
 	if tgt.Shapes != nil && slices.EqualFunc(list, tgt.Columns, sqldb.Column.Same) {
-		return nil
+		return
 	}
 	t.changed(tgt.Name)
 	tgt.Columns, tgt.Names, tgt.Key = list, nil, nil
@@ -193,7 +223,6 @@ func (t *schema) columns(ctx context.Context, tgt *sqldb.Table) error {
 		}
 	}
 	slices.Sort(tgt.Key)
-	return nil
 }
 
 // checkKey makes sure that rows which are written by their key find the one that is there, and no other one.

@@ -217,7 +217,8 @@ func checkURL(text string) error {
 
 func address(v configdef.Values) (sqldb.Dialect, sqldb.Connector, error) {
 	d, c, err := parseURL(v.String(URL), sqldb.Settings{
-		User: v.String(User), Password: v.String(Password), Access: dbaccess.From(v),
+		StatementRows: int(v.Int(BatchSize)),
+		User:          v.String(User), Password: v.String(Password), Access: dbaccess.From(v),
 		SSLMode: v.String(SSLMode), SSLCA: v.String(SSLCA), SSLCert: v.String(SSLCert), SSLKey: v.String(SSLKey),
 		ZeroNull: v.String(ZeroDates) == "null",
 	})

@@ -68,6 +68,20 @@ func (t *streamTarget) Locate(_ context.Context, sample *record.Record) (string,
 	return t.names.streamName(c.Table, sample.Topic), c, nil
 }
 
+// TableOf implements follow.Forecaster.
+func (t *streamTarget) TableOf(r *record.Record) string {
+	c, _ := t.changes.readChange(r) // takeBatch reports the error
+	if c == nil {
+		return ""
+	}
+	return t.names.streamName(c.Table, r.Topic)
+}
+
+// ExpectTables implements follow.Forecaster.
+func (t *streamTarget) ExpectTables(ctx context.Context, names []string) error {
+	return t.schema.expect(ctx, names)
+}
+
 func definitionOf(e *connectors.TableEvent) *connectors.TableDefinition {
 	return cmp.Or(e.Definition, &connectors.TableDefinition{})
 }

@@ -152,7 +152,8 @@ func (s *streamTx) execAll(ctx context.Context, table string, statements []strin
 		return err
 	}
 	defer s.moved()
-	return s.failed("write to "+table, s.tx.ExecAll(ctx, statements))
+	_, err := s.tx.ExecAll(ctx, statements)
+	return s.failed("write to "+table, err)
 }
 
 // attempt runs write in a savepoint, and undoes it unless it returns true.

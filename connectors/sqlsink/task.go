@@ -66,10 +66,8 @@ func (t *task) resetStream() {
 // is gone.
 func (t *task) HoldsOffsets(ctx context.Context, committed map[connectors.TopicPartition]int64) bool {
 	t.resetStream()
-	for tp, next := range committed {
-		if !t.topics.offsets.holds(ctx, tp, next) {
-			return false
-		}
+	if !t.topics.offsets.holds(ctx, committed) {
+		return false
 	}
 	return t.stream == nil || t.stream.recheckTriggers(ctx) == nil
 }

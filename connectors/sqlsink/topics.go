@@ -1,10 +1,12 @@
 package sqlsink
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
@@ -35,6 +37,12 @@ func (t *topicSink) put(ctx context.Context, records []record.Record) error {
 		t.reset()
 		return err
 	}
+	if names := follow.TablesOf(records, t.tableOf); len(names) > 1 {
+		if err := t.schema.expect(ctx, names); err != nil {
+			t.reset()
+			return err
+		}
+	}
 	for i := range records {
 		r := &records[i]
 		tp, index := partitionOf(r), len(t.changes.batch)-len(records)+i
@@ -58,6 +66,16 @@ func (t *topicSink) put(ctx context.Context, records []record.Record) error {
 		}
 	}
 	return nil
+}
+
+// tableOf returns the likely table of a record, or "".
+func (t *topicSink) tableOf(r *record.Record) string {
+	c, _ := t.changes.readChange(r) // take reports the error
+	if c == nil {
+		return ""
+	}
+	name := t.names.name(c.Table, r.Topic)
+	return cmp.Or(t.names.spellings[name], name)
 }
 
 func (t *topicSink) take(ctx context.Context, r *record.Record, index int) error {

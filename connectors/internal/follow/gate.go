@@ -130,11 +130,16 @@ func (a *admission) add(index int, c *record.ChangeEvent) {
 // written has only its place. A lasting error blames a record.
 func (f *Follower) Admit(ctx context.Context, records []record.Record) ([]record.Record, error) {
 	g := f.gate
+	if g != nil {
+		if err := runSteps(ctx, f.Load, f.owners.awaitFormerOwners); err != nil {
+			return nil, err
+		}
+	}
+	if err := f.forecast(ctx, records); err != nil {
+		return nil, err
+	}
 	if g == nil {
 		return records, nil
-	}
-	if err := runSteps(ctx, f.Load, f.owners.awaitFormerOwners); err != nil {
-		return nil, err
 	}
 	refused, err := deleteList{g}.collect(ctx, records)
 	if err != nil {

@@ -42,6 +42,8 @@ type ownership struct {
 	// is true if the table has been used since.
 	admitted map[string]bool
 	checked  time.Time
+	// expected has the tables of the present batch, if it has several.
+	expected []string
 	// inherited means that the tables of the stored states have their records.
 	inherited bool
 	// sharedUntil is the time until which the former owner of a table may still write to it.
@@ -123,21 +125,46 @@ func (o *ownership) forget(ctx context.Context, table string) error {
 	return ledger.DeleteOwner(ctx, table)
 }
 
-// renew checks all tables in use with one request, and forgets the others.
+// renew checks the tables in use and those of the batch with one request, and forgets the others.
 func (o *ownership) renew(ctx context.Context) {
 	maps.DeleteFunc(o.admitted, func(_ string, used bool) bool { return !used })
+	for _, table := range o.expected {
+		o.admitted[table] = true
+	}
 	names := slices.Sorted(maps.Keys(o.admitted))
 	clear(o.admitted)
-	if len(names) > 0 {
-		owners, _ := o.ledger.ReadOwners(ctx, names) // decide reports an error for its own table
-		for _, table := range names {
-			now := owners[table]
-			if next, allowed := guard.Decide(now, o.claimant.ClaimOf(table, now), true); allowed && next == now {
-				o.admitted[table] = false
-			}
+	o.admit(ctx, names)
+	o.checked = time.Now()
+}
+
+// expect checks the tables of a batch with one request, unless they are admitted.
+func (o *ownership) expect(ctx context.Context, names []string) {
+	if o.ledger == nil {
+		return
+	}
+	o.expected = names
+	if time.Since(o.checked) > ownerAge {
+		o.renew(ctx)
+		return
+	}
+	o.admit(ctx, slices.DeleteFunc(slices.Clone(names), func(table string) bool {
+		_, isAdmitted := o.admitted[table]
+		return isAdmitted
+	}))
+}
+
+// admit admits those tables whose records already name the sink. All others are left to decide.
+func (o *ownership) admit(ctx context.Context, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	owners, _ := o.ledger.ReadOwners(ctx, names) // decide reports an error for its own table
+	for _, table := range names {
+		now := owners[table]
+		if next, allowed := guard.Decide(now, o.claimant.ClaimOf(table, now), true); allowed && next == now {
+			o.admitted[table] = false
 		}
 	}
-	o.checked = time.Now()
 }
 
 // CheckOwner returns a table's error unless the sink may write to the table. Row and FollowTable

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -13,43 +14,77 @@ import (
 )
 
 func (m *mysqlDatabase) Columns(ctx context.Context, table string) ([]sqldb.Column, error) {
+	found, err := m.readColumns(ctx, "table_name=?", []any{table}, func(string) string { return table })
+	return found[table], err
+}
+
+// ColumnsOfAll implements sqldb.Catalog. Unlike an equality, IN may ignore the case of names that
+// the server tells apart.
+func (m *mysqlDatabase) ColumnsOfAll(ctx context.Context, tables []string) (map[string][]sqldb.Column, error) {
+	fold := func(name string) string { return name }
+	hasUpperCase := func(name string) bool { return name != strings.ToLower(name) }
+	if slices.ContainsFunc(tables, hasUpperCase) && m.FoldsNames(ctx) {
+		fold = strings.ToLower
+	}
+	args, asked := make([]any, len(tables)), map[string]string{}
+	for i, table := range tables {
+		args[i], asked[fold(table)] = table, table
+	}
+	found, err := m.readColumns(ctx, "table_name IN (?"+strings.Repeat(",?", len(tables)-1)+")", args,
+		func(stored string) string { return asked[fold(stored)] })
+	if err != nil && m.Judge(err) != sqldb.Passing { // it may be that of one table, which Columns then reports
+		return nil, nil
+	}
+	delete(found, "")
+	return found, err
+}
+
+// readColumns returns the columns of the tables that meet a condition, under the keys of their names.
+func (m *mysqlDatabase) readColumns(
+	ctx context.Context, condition string, args []any, keyOf func(stored string) string,
+) (map[string][]sqldb.Column, error) {
 	// Columns that the server fills are VIRTUAL GENERATED or STORED GENERATED. DEFAULT_GENERATED ones
-	// have an expression as their default, such as CURRENT_TIMESTAMP.
-	rows, err := m.db.QueryContext(
-		ctx,
-		"SELECT column_name, column_type, column_key='PRI', column_comment<>'' OR extra<>'', extra LIKE '% GENERATED%', "+
-			"CONCAT(COALESCE(CONCAT(' COLLATE ',collation_name),''), IF(is_nullable='NO',' NOT NULL',' NULL'), "+
-			"CASE WHEN column_default IS NULL OR VERSION() LIKE '%MariaDB%' AND column_default='NULL' THEN '' WHEN VERSION() LIKE '%MariaDB%' OR data_type='bit' THEN CONCAT(' DEFAULT ',column_default) "+ // MariaDB has it as SQL
-			"ELSE CONCAT(' DEFAULT ',QUOTE(column_default)) END), "+
-			"is_nullable='NO' AND column_default IS NULL AND extra='' AND data_type<>'enum' "+
-			"FROM information_schema.columns WHERE table_schema=DATABASE() AND table_name=? AND NOT "+isRowKey+
-			" ORDER BY ordinal_position",
-		table,
-	)
+	// have an expression as their default, such as CURRENT_TIMESTAMP. MariaDB has a default as SQL.
+	rows, err := m.db.QueryContext(ctx, "SELECT table_name, column_name, column_type, column_key='PRI', "+
+		"column_comment<>'' OR extra<>'', extra LIKE '% GENERATED%', "+
+		"CONCAT(COALESCE(CONCAT(' COLLATE ',collation_name),''), IF(is_nullable='NO',' NOT NULL',' NULL'), "+
+		"CASE WHEN column_default IS NULL OR VERSION() LIKE '%MariaDB%' AND column_default='NULL' THEN '' "+
+		"WHEN VERSION() LIKE '%MariaDB%' OR data_type='bit' THEN CONCAT(' DEFAULT ',column_default) "+
+		"ELSE CONCAT(' DEFAULT ',QUOTE(column_default)) END), "+
+		"is_nullable='NO' AND column_default IS NULL AND extra='' AND data_type<>'enum' "+
+		"FROM information_schema.columns WHERE table_schema=DATABASE() AND "+condition+" AND NOT "+isRowKey+
+		" ORDER BY ordinal_position", args...)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	var out []sqldb.Column
+	found := map[string][]sqldb.Column{}
 	for rows.Next() {
+		var table string
 		var c sqldb.Column
-		if err := rows.Scan(&c.Name, &c.Text, &c.Key, &c.Special, &c.Generated, &c.Attributes, &c.Required); err != nil {
+		err := rows.Scan(&table, &c.Name, &c.Text, &c.Key, &c.Special, &c.Generated, &c.Attributes, &c.Required)
+		if err != nil {
 			return nil, err
 		}
-		out = append(out, c)
+		found[keyOf(table)] = append(found[keyOf(table)], c)
 	}
-	if err := rows.Err(); err != nil || len(out) == 0 {
+	if err := rows.Err(); err != nil || len(found) == 0 {
 		return nil, err
 	}
-	var astray bool
-	err = m.db.QueryRowContext(ctx, "SELECT COUNT(DISTINCT index_name)>1 OR COUNT(sub_part)>0 FROM information_schema.statistics WHERE table_schema=DATABASE() AND table_name=? AND non_unique=0", table).Scan(&astray)
-	if err != nil && m.Judge(err) == sqldb.Passing {
+	parts, err := m.Texts(ctx, "SELECT table_name, index_name, IF(sub_part IS NULL,'','prefix') "+
+		"FROM information_schema.statistics WHERE table_schema=DATABASE() AND non_unique=0 AND "+condition, args...)
+	if err != nil && m.Judge(err) == sqldb.Passing { // otherwise the server cannot tell
 		return nil, err
 	}
-	for i := range out {
-		out[i].Astray = astray // not where the server can't tell
+	first := map[string]string{} // unique index of each table
+	for _, part := range parts {
+		table := keyOf(part[0])
+		first[table] = cmp.Or(first[table], part[1])
+		for i := 0; i < len(found[table]) && (first[table] != part[1] || part[2] != ""); i++ {
+			found[table][i].Astray = true
+		}
 	}
-	return out, nil
+	return found, nil
 }
 
 // Unique implements sqldb.Database: ON DUPLICATE KEY takes whatever index there is. Without one

@@ -89,7 +89,8 @@ func (l *loadStatement) run(ctx context.Context, rows *loadRows) error {
 	if l.replace {
 		how = " REPLACE"
 	}
-	res, err := l.m.tx.ExecContext(ctx, "LOAD DATA LOCAL INFILE 'Reader::"+name+"'"+how+" INTO TABLE "+
+	unprepared, _ := asScript(ctx) // MySQL cannot prepare it, and a name may have a semicolon
+	res, err := l.m.tx.ExecContext(unprepared, "LOAD DATA LOCAL INFILE 'Reader::"+name+"'"+how+" INTO TABLE "+
 		dialect{}.Quote(l.table)+" CHARACTER SET utf8mb4 "+l.columns)
 	if err != nil {
 		return err

@@ -230,7 +230,8 @@ type mysqlConnector struct {
 
 func (m mysqlConnector) Shown() string { return m.conf.Addr + "/" + m.conf.DBName }
 
-// pool makes a pool of connections, of which there is none yet. of may be nil.
+// pool makes a pool of connections, of which there is none yet. of is nil for readers; the
+// connections of writers can run scripts.
 func (m mysqlConnector) pool(
 	session dbsession.MySQL, of func(driver.Connector) driver.Connector,
 ) (*sql.DB, error) {
@@ -239,7 +240,7 @@ func (m mysqlConnector) pool(
 	if c.TLS, err = tlsKeys.Database(m.host, m.keys.SSLMode, m.keys.SSLCA, m.keys.SSLCert, m.keys.SSLKey); err != nil {
 		return nil, err
 	}
-	c.AllowFallbackToPlaintext = m.keys.SSLMode == "preferred"
+	c.AllowFallbackToPlaintext, c.MultiStatements = m.keys.SSLMode == "preferred", of != nil
 	if err := dbaccess.MySQL(m.keys.Access, c); err != nil {
 		return nil, err
 	}
@@ -249,7 +250,7 @@ func (m mysqlConnector) pool(
 	}
 	conn = session.Connector(conn)
 	if of != nil {
-		conn = of(conn)
+		conn = scriptConnector{of(conn)}
 	}
 	db := sql.OpenDB(conn)
 	db.SetMaxOpenConns(2)
@@ -288,7 +289,10 @@ func (m mysqlConnector) Connect(ctx context.Context) (sqldb.Database, error) {
 		pool.SetMaxOpenConns(3) // a transaction, the session for DDL, and catalog queries
 	}
 	db := &mysqlDatabase{mysqlConnector: m, db: pool}
-	if err := db.readKeyPolicy(ctx); err != nil {
+	if err = db.readKeyPolicy(ctx); err == nil {
+		err = db.probeScripts(ctx)
+	}
+	if err != nil {
 		_ = db.Close()
 		return nil, sqldb.RetriableIf(db.Judge(err) == sqldb.Passing, db.Explain(err))
 	}
@@ -342,6 +346,8 @@ type mysqlDatabase struct {
 	collation string
 	// requiresKeys means that a table without a key needs a row key.
 	requiresKeys bool
+	// runsScripts means that the server takes several statements in one request.
+	runsScripts bool
 }
 
 func (m *mysqlDatabase) Close() error { return m.db.Close() }
@@ -533,6 +539,7 @@ type mysqlTransaction struct {
 	db *mysqlDatabase
 	tx *sql.Tx
 	valuesAhead
+	bulk sqldb.BulkBudget
 }
 
 func (m *mysqlTransaction) Commit(context.Context) error { return m.tx.Commit() }
@@ -540,16 +547,6 @@ func (m *mysqlTransaction) Commit(context.Context) error { return m.tx.Commit() 
 func (m *mysqlTransaction) Rollback() {
 	_ = m.tx.Rollback()
 	m.writing.Wait()
-}
-
-func (m *mysqlTransaction) Store(ctx context.Context, o sqldb.Claim, next int64) (bool, error) {
-	res, err := m.tx.ExecContext(ctx, "UPDATE "+dialect{}.Quote(o.Table)+" SET next_offset=?, epoch=? WHERE connector=? AND topic=? AND kpartition=? AND epoch<=? AND next_offset>=?",
-		next, o.Epoch, o.Connector, o.Partition.Topic, o.Partition.Partition, o.Epoch, o.Next)
-	if err != nil {
-		return false, err
-	}
-	n, err := res.RowsAffected()
-	return n == 1, err
 }
 
 // Truncate deletes: TRUNCATE would commit. One DELETE of all rows may take longer than an answer is waited for. Each part passes over what those before it have deleted, so it
@@ -589,7 +586,7 @@ func (m *mysqlTransaction) Apply(ctx context.Context, do sqldb.Action, tgt *sqld
 func (m *mysqlTransaction) run(ctx context.Context, do sqldb.Action, tgt *sqldb.Table, s *sqldb.Shape, list []sqldb.Change) error {
 	if values := m.valuesOf(list); values != nil {
 		head, tail := insertAround(do, tgt, s)
-		_, err := m.tx.ExecContext(ctx, head+string(values)+tail)
+		_, err := m.ExecAll(ctx, []string{head + string(values) + tail})
 		return err
 	}
 	q, args, err := mysqlStatement(do, tgt, s, list)
@@ -599,8 +596,28 @@ func (m *mysqlTransaction) run(ctx context.Context, do sqldb.Action, tgt *sqldb.
 	return err
 }
 
-// update changes row after row, for there is no statement for many. What a failed one leaves behind is the same when it is done again.
-func (m *mysqlTransaction) update(ctx context.Context, tgt *sqldb.Table, s *sqldb.Shape, list []sqldb.Change) (found int64, err error) {
+// update changes each row with its own statement, and sends them together. The rows before a failed
+// statement stay changed, which repeating them does not alter.
+func (m *mysqlTransaction) update(
+	ctx context.Context, tgt *sqldb.Table, s *sqldb.Shape, list []sqldb.Change,
+) (found int64, err error) {
+	statements := make([]string, len(list))
+	for i, c := range list {
+		if statements[i] = updateText(tgt, c); statements[i] == "" {
+			return m.updateEach(ctx, tgt, s, list)
+		}
+	}
+	each, err := m.ExecAll(ctx, statements)
+	for _, n := range each {
+		found += n
+	}
+	return found, err
+}
+
+// updateEach is update through the driver, which sends large values apart and finds invalid ones.
+func (m *mysqlTransaction) updateEach(
+	ctx context.Context, tgt *sqldb.Table, s *sqldb.Shape, list []sqldb.Change,
+) (found int64, err error) {
 	q := dialect{}.Quote
 	var b strings.Builder
 	fields := s.Rest()

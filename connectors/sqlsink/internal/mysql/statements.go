@@ -51,13 +51,8 @@ func scanTexts(rows *sql.Rows, err error) (out [][]string, _ error) {
 	return out, rows.Err()
 }
 
-func (m *mysqlTransaction) ExecAll(ctx context.Context, list []string) error {
-	for _, statement := range list {
-		if err := m.Exec(ctx, statement); err != nil {
-			return err
-		}
-	}
-	return nil
+func (m *mysqlTransaction) ExecAll(ctx context.Context, list []string) ([]int64, error) {
+	return m.db.runScript(ctx, m.tx, list)
 }
 
 // Savepoint releases nothing, because the server replaces a savepoint of the same name.
@@ -117,7 +112,7 @@ func (m *mysqlTransaction) countHashes(
 	for i := range rows {
 		rows[i].Row = rows[i].Key
 	}
-	err := m.ExecAll(ctx, []string{
+	_, err := m.ExecAll(ctx, []string{
 		"DROP TEMPORARY TABLE IF EXISTS " + stage,
 		"CREATE TEMPORARY TABLE " + stage + m.db.keyDefinitions(sqldb.NewKey{}) + " ENGINE=InnoDB SELECT " +
 			sqldb.ColumnList(d, sqldb.ColumnsOf(list[0].Shape.Fields)) + " FROM " + d.Quote(tgt.Name) + " LIMIT 0",

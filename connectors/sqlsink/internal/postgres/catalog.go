@@ -9,37 +9,76 @@ import (
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
+// columnsQuery reads the columns of the relations that a query for (at, oid) lists. These base types
+// of a domain need their own form of values.
+const columnsQuery = `SELECT wanted.at, a.attname,
+	coalesce((SELECT format_type(typbasetype, typtypmod) FROM pg_type WHERE oid = a.atttypid
+		AND typtype = 'd' AND format_type(typbasetype, NULL) ~ '^(bytea|bit|bit varying|.*hstore|.*\[\])$'),
+		format_type(a.atttypid, a.atttypmod)), coalesce(a.attnum = ANY (i.indkey), false),
+	NOT coalesce(i.indisvalid AND i.indimmediate, true), a.attgenerated <> '', a.attidentity = 'a',
+	c.relkind = 'v' AND NOT c.relhastriggers OR row_security_active(c.oid),
+	CASE WHEN a.attnotnull THEN ' NOT NULL' ELSE '' END,
+	(SELECT CASE WHEN y.typtype = 'd' OR (SELECT typtype FROM pg_type WHERE oid = y.typelem) = 'd' THEN ''
+		ELSE format_type(y.oid, -1) END FROM pg_type y WHERE y.oid = a.atttypid),
+	(SELECT count(*) > 1 FROM pg_index WHERE indrelid = c.oid AND (indisunique OR indisexclusion)),
+	a.attnotnull AND NOT a.atthasdef AND a.attidentity = '',
+	EXISTS (SELECT FROM pg_type y JOIN pg_type u ON u.oid IN (y.oid, y.typelem)
+		WHERE y.oid = a.atttypid AND u.typtype <> 'b' AND u.typnamespace <> 'pg_catalog'::regnamespace)
+	FROM wanted JOIN pg_class c ON c.oid = wanted.oid JOIN pg_attribute a ON a.attrelid = c.oid
+	LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
+	WHERE a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`
+
 func (p *pgDatabase) Columns(ctx context.Context, table string) ([]sqldb.Column, error) {
+	found, err := p.readColumns(ctx, []string{table}, "SELECT 1, to_regclass($1)::oid", dialect{}.Quote(table))
+	return found[table], err
+}
+
+// ColumnsOfAll implements sqldb.Catalog. to_regclass would fail for a schema that the user may not
+// use. The subqueries hide the arrays' length from the planner, which would compile a large query.
+func (p *pgDatabase) ColumnsOfAll(ctx context.Context, tables []string) (map[string][]sqldb.Column, error) {
+	if p.readsColumnsSingly {
+		return nil, nil
+	}
+	schemas, quoted := make([]string, len(tables)), make([]string, len(tables))
+	for i, table := range tables {
+		schemas[i], _ = splitName(table)
+		quoted[i] = dialect{}.Quote(table)
+	}
+	found, err := p.readColumns(ctx, tables, `SELECT at, to_regclass(CASE WHEN home = '' OR
+		(SELECT has_schema_privilege(oid, 'USAGE') FROM pg_namespace WHERE nspname = home::name) THEN name END)::oid
+		FROM unnest((SELECT $1::text[]), (SELECT $2::text[])) WITH ORDINALITY n (home, name, at) OFFSET 0`, schemas, quoted)
+	if err != nil && p.Judge(err) != sqldb.Passing { // it would come again, as for a name outside the encoding
+		p.readsColumnsSingly = true
+	}
+	return found, err
+}
+
+// readColumns runs columnsQuery. wanted returns the place of each table, from 1, and its oid.
+func (p *pgDatabase) readColumns(
+	ctx context.Context, tables []string, wanted string, args ...any,
+) (map[string][]sqldb.Column, error) {
 	if err := p.ensure(ctx); err != nil {
 		return nil, err
 	}
 	defer p.rest()
-	rows, err := p.conn.Query(
-		ctx,
-		// These base types of a domain need their own form of values.
-		`SELECT a.attname, coalesce((SELECT format_type(typbasetype, typtypmod) FROM pg_type WHERE oid = a.atttypid
-			AND typtype = 'd' AND format_type(typbasetype, NULL) ~ '^(bytea|bit|bit varying|.*hstore|.*\[\])$'),
-			format_type(a.atttypid, a.atttypmod)), coalesce(a.attnum = ANY (i.indkey), false),
-		NOT coalesce(i.indisvalid AND i.indimmediate, true), a.attgenerated <> '', a.attidentity = 'a',
-		c.relkind = 'v' AND NOT c.relhastriggers OR row_security_active(c.oid),
-		CASE WHEN a.attnotnull THEN ' NOT NULL' ELSE '' END,
-		(SELECT CASE WHEN y.typtype = 'd' OR (SELECT typtype FROM pg_type WHERE oid = y.typelem) = 'd' THEN ''
-			ELSE format_type(y.oid, -1) END FROM pg_type y WHERE y.oid = a.atttypid),
-		(SELECT count(*) > 1 FROM pg_index WHERE indrelid = to_regclass($1) AND (indisunique OR indisexclusion)),
-		a.attnotnull AND NOT a.atthasdef AND a.attidentity = '',
-		EXISTS (SELECT FROM pg_type y JOIN pg_type u ON u.oid IN (y.oid, y.typelem)
-			WHERE y.oid = a.atttypid AND u.typtype <> 'b' AND u.typnamespace <> 'pg_catalog'::regnamespace)
-		FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid
-		LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
-		WHERE a.attrelid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, dialect{}.Quote(table))
+	rows, err := p.conn.Query(ctx, "WITH wanted (at, oid) AS ("+wanted+") "+columnsQuery, args...)
 	if err != nil {
 		return nil, err
 	}
-	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (c sqldb.Column, err error) {
-		err = row.Scan(&c.Name, &c.Text, &c.Key, &c.Loose, &c.Generated, &c.Always, &c.Staged,
-			&c.Attributes, &c.Cast, &c.Astray, &c.Required, &c.UserType)
-		return c, err
+	var at int
+	var c sqldb.Column
+	found := map[string][]sqldb.Column{}
+	_, err = pgx.ForEachRow(rows, []any{
+		&at, &c.Name, &c.Text, &c.Key, &c.Loose, &c.Generated, &c.Always, &c.Staged, &c.Attributes, &c.Cast, &c.Astray,
+		&c.Required, &c.UserType,
+	}, func() error {
+		found[tables[at-1]] = append(found[tables[at-1]], c)
+		return nil
 	})
+	if err != nil {
+		return nil, err
+	}
+	return found, nil
 }
 
 // Unique implements sqldb.Database. ON CONFLICT would miss the index, but rows that are copied

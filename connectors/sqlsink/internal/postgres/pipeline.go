@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -21,33 +19,22 @@ import (
 // round trips for each. So all these tables get prepared statements, which go to the server together.
 
 const (
-	// pipelineRows is the number of a table's changes from which on the sink uses COPY.
-	pipelineRows = 2000
 	// pipelineBytes bounds the values of a table in a pipeline, which the driver copies.
 	pipelineBytes = 1 << 20
-	// preparedMax bounds the prepared statements of a connection, which take memory in the server.
-	preparedMax = 4000
 	// StagesCheap is the number of temporary tables from which on upsertFew avoids them. A commit empties them all.
 	StagesCheap = 8
 )
 
-func (*pgTransaction) Pipelines(tgt *sqldb.Table, list []sqldb.Change) bool {
-	return (len(list) < BinaryLeast || !sqldb.AllFresh(list)) && fitsPipeline(tgt, list)
+func (t *pgTransaction) Pipelines(tgt *sqldb.Table, list []sqldb.Change) bool {
+	suitsCopy := len(list) >= BinaryLeast && sqldb.AllFresh(list)
+	return fitsPipeline(tgt, list) && !(suitsCopy && t.bulk.Allows(tgt.Name))
 }
 
 // fitsPipeline reports whether the changes are few and small, and pipelineSQL can write all columns.
 func fitsPipeline(tgt *sqldb.Table, list []sqldb.Change) bool {
-	if len(list) >= pipelineRows {
-		return false
-	}
-	size := 0
-	for i := range list {
-		for _, d := range list[i].Key {
-			size += len(d.B)
-		}
-	}
 	special := func(c sqldb.Column) bool { return c.Always && !c.Key || c.Cast == "" }
-	return size < pipelineBytes && !slices.ContainsFunc(tgt.Columns, special)
+	return len(list) < sqldb.PipelineRows && sqldb.ValueBytes(list) < pipelineBytes &&
+		!slices.ContainsFunc(tgt.Columns, special)
 }
 
 // upsertFew writes whole rows with a prepared statement if a temporary table would cost more. It reports whether it
@@ -75,27 +62,22 @@ func (t *pgTransaction) upsertFew(ctx context.Context, tgt *sqldb.Table, list []
 	return false, t.Exec(ctx, "ROLLBACK TO SAVEPOINT few; RELEASE SAVEPOINT few")
 }
 
-// pipeline collects statements.
+// pipeline collects the statements for changes.
 type pipeline struct {
-	db    *pgDatabase
-	batch pgconn.Batch
-	count int // of the statements in batch
-	// arguments and text are buffers.
-	arguments [][]byte
-	text      []byte
+	script
+	// values holds the arguments of all statements, and text is a buffer.
+	values, text []byte
 	// invalid is set if a value has no form in its column.
 	invalid bool
-	// onlyPrepared makes a new statement an error.
-	onlyPrepared bool
 }
 
 func (t *pgTransaction) SendPipeline(ctx context.Context, list []sqldb.TableChanges) (complete bool, err error) {
-	return (&pipeline{db: t.p}).send(ctx, list)
+	return (&pipeline{script: script{db: t.p}}).send(ctx, list)
 }
 
 // send adds changes, runs all statements, and reports whether each update has found its row.
 func (b *pipeline) send(ctx context.Context, list []sqldb.TableChanges) (complete bool, err error) {
-	owners := make([]*sqldb.TableChanges, b.count) // of each statement
+	owners := make([]*sqldb.TableChanges, len(b.statements)) // of each statement
 	for i, one := range list {
 		for _, changes := range [][]sqldb.Change{one.Deletes, one.Rows} {
 			for len(changes) > 0 {
@@ -103,69 +85,56 @@ func (b *pipeline) send(ctx context.Context, list []sqldb.TableChanges) (complet
 				for n < len(changes) && changes[0].Row != nil && !changes[0].Partial && changes[n].Joins(changes[0]) {
 					n++
 				}
-				if err := b.add(ctx, one.Table, changes[:n]); err != nil || b.invalid {
-					return false, err
+				if b.addChanges(one.Table, changes[:n]); b.invalid {
+					return false, nil
 				}
 				changes, owners = changes[n:], append(owners, &list[i])
 			}
 		}
 	}
-	results, err := b.db.conn.PgConn().ExecBatch(ctx, &b.batch).ReadAll()
-	for i, r := range results {
-		if r.CommandTag.Delete() && r.CommandTag.RowsAffected() == 0 {
+	tags, err := b.run(ctx)
+	for i, tag := range tags {
+		if tag.Delete() && tag.RowsAffected() == 0 {
 			owners[i].MissedDelete = true
 		}
 	}
-	missed := func(r *pgconn.Result) bool { return r.CommandTag.Update() && r.CommandTag.RowsAffected() == 0 }
-	return err == nil && !slices.ContainsFunc(results, missed), err
+	return err == nil && !slices.ContainsFunc(tags, isMissedUpdate), err
 }
+
+func isMissedUpdate(tag pgconn.CommandTag) bool { return tag.Update() && tag.RowsAffected() == 0 }
 
 // statements guards the first write of sqldb.Shape.Statement, because parallel connections share shapes.
 var statements sync.Mutex
 
 var binaryFormat = []int16{pgtype.BinaryFormatCode}
 
-// add adds the statement for whole rows, or for one delete or partial row. Each argument is an array of texts.
-func (b *pipeline) add(ctx context.Context, tgt *sqldb.Table, list []sqldb.Change) error {
+// addChanges adds the statement for whole rows, or for one delete or partial row. Each argument is
+// an array of texts.
+func (b *pipeline) addChanges(tgt *sqldb.Table, list []sqldb.Change) {
 	s := list[0].Shape
 	statements.Lock()
 	if s.Statement == "" {
 		s.Statement = pipelineSQL(tgt, list[0])
 	}
 	statements.Unlock()
-	for len(b.arguments) < len(s.Fields) {
-		b.arguments = append(b.arguments, nil)
-	}
-	arguments := b.arguments[:len(s.Fields)]
+	arguments := make([][]byte, len(s.Fields))
 	for i := range arguments {
-		arguments[i] = b.appendArray(arguments[i][:0], list, i)
-	}
-	return b.addStatement(ctx, s.Statement, arguments, binaryFormat)
-}
-
-var errUnprepared = errors.New("the statement is not prepared yet")
-
-// addStatement adds a statement, and prepares it first if it is new.
-func (b *pipeline) addStatement(ctx context.Context, statement string, arguments [][]byte, formats []int16) error {
-	b.count++
-	name, known := b.db.prepared[statement]
-	if !known && len(b.db.prepared) >= preparedMax {
-		b.batch.ExecParams(statement, arguments, nil, formats, nil)
-		return nil
-	}
-	if !known && b.onlyPrepared {
-		return errUnprepared
-	}
-	if !known {
-		name = "millrace_" + strconv.Itoa(len(b.db.prepared))
-		if _, err := b.db.conn.PgConn().Prepare(ctx, name, statement, nil); err != nil {
-			return err
+		if cap(b.values)-len(b.values) < valuesSpare { // a new block saves copying the earlier arguments
+			b.values = make([]byte, 0, min(2*cap(b.values)+2*valuesSpare, valuesBlock))
 		}
-		b.db.prepared[statement] = name
+		from := len(b.values)
+		b.values = b.appendArray(b.values, list, i)
+		arguments[i] = b.values[from:]
 	}
-	b.batch.ExecPrepared(name, arguments, formats, nil)
-	return nil
+	b.add(s.Statement, arguments, binaryFormat)
 }
+
+// A pipeline keeps its arguments in blocks of up to valuesBlock bytes, and starts a new one when
+// less than valuesSpare is left.
+const (
+	valuesBlock = 256 << 10
+	valuesSpare = 1 << 10
+)
 
 var copyUnescaper = strings.NewReplacer(`\\`, `\`, `\t`, "\t", `\n`, "\n", `\r`, "\r")
 

@@ -244,8 +244,9 @@ type pgDatabase struct {
 	stages map[string]string
 	order  []string
 	made   int
-	// prepared has the names of the session's prepared statements, by their SQL.
+	// prepared has the names of the session's prepared statements, by their SQL. named counts them.
 	prepared map[string]string
+	named    int
 	role     replicaRole
 	// begin is the statement that opens a transaction, or empty for the usual one.
 	begin string
@@ -253,6 +254,8 @@ type pgDatabase struct {
 	markTransaction string
 	// open is set while a transaction is open, and altered if define has run in it.
 	open, altered bool
+	// readsColumnsSingly is set after the server has refused ColumnsOfAll.
+	readsColumnsSingly bool
 }
 
 // ensure connects where there is no connection, or an old one that is in no transaction. Who is done with the connection calls rest.

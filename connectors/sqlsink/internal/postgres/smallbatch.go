@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"slices"
-	"strconv"
 
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
@@ -52,26 +51,14 @@ func (p *pgDatabase) isConnected(ctx context.Context) bool {
 
 // writeSmall begins a transaction, and reports whether it has written the offset and all changes.
 func (p *pgDatabase) writeSmall(ctx context.Context, batch sqldb.SmallBatch) bool {
-	b := &pipeline{db: p}
+	b := &pipeline{script: script{db: p}}
 	for _, statement := range beginSmall {
-		if b.addStatement(ctx, statement, nil, nil) != nil {
-			return false
-		}
+		b.add(statement, nil, nil)
 	}
-	if p.markTransaction != "" && b.addStatement(ctx, p.markTransaction, nil, nil) != nil {
-		return false
+	if p.markTransaction != "" {
+		b.add(p.markTransaction, nil, nil)
 	}
-	claim := batch.Claim
-	arguments := [][]byte{
-		strconv.AppendInt(nil, batch.Next, 10), strconv.AppendUint(nil, claim.Epoch, 10),
-		[]byte(claim.Connector), []byte(claim.Partition.Topic),
-		strconv.AppendInt(nil, int64(claim.Partition.Partition), 10), strconv.AppendInt(nil, claim.Next, 10),
-	}
-	if b.addStatement(ctx, storeSQL(claim.Table), arguments, nil) != nil {
-		return false
-	}
-	// Preparing a statement would wait for a locked table before the timeout applies.
-	b.onlyPrepared = true
+	b.addOffset(sqldb.Offset{Claim: batch.Claim, Next: batch.Next})
 	complete, _ := b.send(ctx, batch.Tables) // I1: the update of a fenced task finds no row
 	return complete
 }

@@ -52,8 +52,12 @@ func (p *pgDatabase) Texts(ctx context.Context, statement string, args ...any) (
 	})
 }
 
-func (t *pgTransaction) ExecAll(ctx context.Context, list []string) error {
-	return t.Exec(ctx, strings.Join(list, ";\n"))
+func (t *pgTransaction) ExecAll(ctx context.Context, list []string) (found []int64, err error) {
+	results, err := t.p.conn.PgConn().Exec(ctx, strings.Join(list, ";\n")).ReadAll()
+	for _, result := range results {
+		found = append(found, result.CommandTag.RowsAffected())
+	}
+	return found, err
 }
 
 func (t *pgTransaction) Savepoint(ctx context.Context) (end func(keep bool) error, err error) {

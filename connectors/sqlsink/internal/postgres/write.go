@@ -26,6 +26,7 @@ type pgTransaction struct {
 	brief []string
 	buf   []byte
 	done  bool
+	bulk  sqldb.BulkBudget
 }
 
 func (t *pgTransaction) Commit(ctx context.Context) error {
@@ -59,17 +60,30 @@ func (t *pgTransaction) Rollback() {
 	t.p.rest()
 }
 
-// storeSQL returns the update of an offset. It finds no row if the task is fenced, or if the
-// database has lost commits.
-func storeSQL(table string) string {
-	return "UPDATE " + dialect{}.Quote(table) + " SET next_offset=$1, epoch=$2 " +
-		"WHERE connector=$3 AND topic=$4 AND kpartition=$5 AND epoch<=$2 AND next_offset>=$6"
+// addOffset adds the update of an offset. It finds no row if the task is fenced, or if the database
+// has lost commits.
+func (s *script) addOffset(o sqldb.Offset) {
+	c := o.Claim
+	s.add("UPDATE "+dialect{}.Quote(c.Table)+" SET next_offset=$1, epoch=$2 "+
+		"WHERE connector=$3 AND topic=$4 AND kpartition=$5 AND epoch<=$2 AND next_offset>=$6", [][]byte{
+		strconv.AppendInt(nil, o.Next, 10), strconv.AppendUint(nil, c.Epoch, 10), []byte(c.Connector),
+		[]byte(c.Partition.Topic), strconv.AppendInt(nil, int64(c.Partition.Partition), 10),
+		strconv.AppendInt(nil, c.Next, 10),
+	}, nil)
 }
 
 func (t *pgTransaction) Store(ctx context.Context, o sqldb.Claim, next int64) (bool, error) {
-	tag, err := t.tx.Exec(ctx, storeSQL(o.Table),
-		next, int64(o.Epoch), o.Connector, o.Partition.Topic, o.Partition.Partition, o.Next)
-	return tag.RowsAffected() == 1, err
+	refused, err := t.StoreAll(ctx, []sqldb.Offset{{Claim: o, Next: next}})
+	return err == nil && refused < 0, err
+}
+
+func (t *pgTransaction) StoreAll(ctx context.Context, offsets []sqldb.Offset) (refused int, err error) {
+	s := script{db: t.p}
+	for _, o := range offsets {
+		s.addOffset(o)
+	}
+	tags, err := s.run(ctx)
+	return slices.IndexFunc(tags, isMissedUpdate), err
 }
 
 // Truncate deletes where the server refuses to TRUNCATE: a foreign key refers to the table, whether there are rows that

@@ -28,6 +28,8 @@ type Settings struct {
 	Access                          connectors.DatabaseAccess
 	// ZeroNull: dates that the target can't have become NULL.
 	ZeroNull bool
+	// StatementRows is the value of batch.size.
+	StatementRows int
 }
 
 // Database is a target that is connected to. It connects anew by itself when a connection broke between transactions.
@@ -60,6 +62,9 @@ type Database interface {
 type Catalog interface {
 	// Columns returns a table's columns; none: there is no such table.
 	Columns(ctx context.Context, table string) ([]Column, error)
+	// ColumnsOfAll is Columns for several tables in a fixed number of round trips. It may leave a table
+	// out. A repeated call does not fail because of one table.
+	ColumnsOfAll(ctx context.Context, tables []string) (map[string][]Column, error)
 	// Unique reports whether a table has a unique index on just these columns that upserts can use.
 	Unique(ctx context.Context, table string, columns []string) (bool, error)
 	// Indexed reports whether an index begins with a column.

@@ -10,6 +10,9 @@ import (
 type Transaction interface {
 	// Store keeps a partition's next offset, unless the partition was claimed by a later epoch: false.
 	Store(ctx context.Context, o Claim, next int64) (bool, error)
+	// StoreAll is Store for several offsets in their order, in one round trip. It returns the index of
+	// the first one that it has not stored, or -1.
+	StoreAll(ctx context.Context, offsets []Offset) (refused int, err error)
 	// Apply does one thing to the rows of all changes, with one statement. When that fails, the
 	// transaction is as before. It returns how many rows it found or wrote; -1: it can't tell.
 	Apply(ctx context.Context, do Action, tgt *Table, s *Shape, list []Change) (int64, error)
@@ -27,8 +30,9 @@ type Transaction interface {
 // Statements runs SQL in a transaction. Statements have ? for arguments, behind all names.
 type Statements interface {
 	Exec(ctx context.Context, statement string, args ...any) error
-	// ExecAll runs statements in order, in one round trip if the server allows it.
-	ExecAll(ctx context.Context, list []string) error
+	// ExecAll runs statements in order, in one round trip if the server allows it, and returns the
+	// number of rows that each has found. They consist of fixed text, quoted names and literals.
+	ExecAll(ctx context.Context, list []string) ([]int64, error)
 	// Count runs a statement, and returns the number of rows that it has found.
 	Count(ctx context.Context, statement string) (int64, error)
 	// Query returns rows of texts that are not null.
@@ -80,6 +84,12 @@ type Claim struct {
 	Epoch, Void      uint64
 	// Next is the offset that the database had last, as far as the task knows.
 	Next int64
+}
+
+// Offset is a claim with the offset to store.
+type Offset struct {
+	Claim Claim
+	Next  int64
 }
 
 // Action is the kind of statement that writes rows.
