@@ -82,6 +82,8 @@ type slowResult struct {
 	Figure   float64 `json:"figure"`
 	Baseline float64 `json:"baseline"`
 	InFlight int     `json:"peak_calls_in_flight"`
+	// MeanInFlight is counted at the service. Unlike a rate, it shows the time in which calls are missing.
+	MeanInFlight float64 `json:"mean_calls_in_flight"`
 	// First is measured right after the backlog's last commit, and Later after the rate.
 	First delays `json:"first_delays"`
 	Later delays `json:"later_delays"`
@@ -233,7 +235,8 @@ func (b *slowBench) runPlainLoop(ctx context.Context, loop plainLoop) (rate floa
 	if err := cmd.Start(); err != nil {
 		return 0, err
 	}
-	b.baselines[loop], err = service.rate(ctx, b.length, math.MaxInt)
+	got, err := service.rate(ctx, b.length, math.MaxInt)
+	b.baselines[loop] = got.perSecond
 	_ = cmd.Process.Kill()
 	if ended := cmd.Wait(); cmd.ProcessState.Exited() {
 		err = errors.Join(errors.New("the plain loop has ended early"), ended)
@@ -247,13 +250,14 @@ func slowTable(names []string, results []slowResult) string {
 		func(r slowResult) float64 { return r.Baseline },
 		func(r slowResult) float64 { return 100 * r.Figure / r.Baseline },
 		func(r slowResult) float64 { return float64(r.InFlight) },
+		func(r slowResult) float64 { return r.MeanInFlight },
 		func(r slowResult) float64 { return r.First.Table },
 		func(r slowResult) float64 { return r.Later.Table },
 		func(r slowResult) float64 { return r.First.Slot },
 		func(r slowResult) float64 { return r.Later.Slot },
 	}
 	var b strings.Builder
-	b.WriteString("| case | changes/s (`memory`: MB) | baseline | % of it | most calls in flight " +
+	b.WriteString("| case | changes/s (`memory`: MB) | baseline | % of it | most calls in flight | mean " +
 		"| other table, s | later | slot, s | later |\n" + strings.Repeat("|---", len(columns)+1) + "|\n")
 	for _, name := range names {
 		fmt.Fprintf(&b, "| `%s` |", name)

@@ -46,8 +46,9 @@ func (b *slowBench) runPipeline(ctx context.Context, s *system, c slowCase, chan
 		return r, err
 	}
 	g, run := errgroup.WithContext(ctx)
-	g.Go(func() (err error) {
-		r.Figure, err = service.rate(run, b.length, changes)
+	g.Go(func() error {
+		got, err := service.rate(run, b.length, changes)
+		r.Figure, r.MeanInFlight = got.perSecond, got.meanInFlight
 		_, _, r.InFlight = service.counts()
 		return err
 	})

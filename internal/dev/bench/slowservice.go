@@ -19,10 +19,30 @@ type slowService struct {
 
 	mu                   sync.Mutex // guards: the rest
 	begun, done, maxOpen int
+	// openTime sums the time of all calls up to countedAt.
+	openTime  time.Duration
+	countedAt time.Time
+}
+
+// throughput describes the calls of a measured time.
+type throughput struct{ perSecond, meanInFlight float64 }
+
+// countOpenTime needs mu, and must precede each change of the open calls.
+func (s *slowService) countOpenTime() {
+	now := time.Now()
+	s.openTime += time.Duration(s.begun-s.done) * now.Sub(s.countedAt)
+	s.countedAt = now
+}
+
+func (s *slowService) totalOpenTime() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.countOpenTime()
+	return s.openTime
 }
 
 func newSlowService(load slowLoad) *slowService {
-	s := &slowService{load: load}
+	s := &slowService{load: load, countedAt: time.Now()}
 	s.Server = httptest.NewServer(http.HandlerFunc(s.answer))
 	return s
 }
@@ -35,6 +55,7 @@ func (s *slowService) answer(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(io.Discard, r.Body)
 	wait := s.load.wait
 	s.mu.Lock()
+	s.countOpenTime()
 	s.begun++
 	s.maxOpen = max(s.maxOpen, s.begun-s.done)
 	if s.begun%100 == 0 {
@@ -43,6 +64,7 @@ func (s *slowService) answer(w http.ResponseWriter, r *http.Request) {
 	s.mu.Unlock()
 	_ = backoff.Sleep(r.Context(), wait)
 	s.mu.Lock()
+	s.countOpenTime()
 	s.done++
 	s.mu.Unlock()
 	_, _ = io.WriteString(w, "1")
@@ -54,28 +76,28 @@ func (s *slowService) counts() (begun, done, maxOpen int) {
 	return s.begun, s.done, s.maxOpen
 }
 
-// rate returns the calls per second after the load's warm-up. It measures for the given time, or until
+// rate returns the throughput after the load's warm-up. It measures for the given time, or until
 // nine tenths of the expected calls are done.
-func (s *slowService) rate(ctx context.Context, length time.Duration, expected int) (float64, error) {
+func (s *slowService) rate(ctx context.Context, length time.Duration, expected int) (t throughput, _ error) {
 	if _, err := timeUntil(ctx, func() (bool, error) {
 		begun, _, _ := s.counts()
 		return begun > 0, nil
 	}); err != nil {
-		return 0, err
+		return t, err
 	}
 	if err := backoff.Sleep(ctx, s.load.warmUp); err != nil {
-		return 0, err
+		return t, err
 	}
 	_, first, _ := s.counts()
 	if first >= expected/2 {
-		return 0, errors.New("the warm-up has used half of the backlog: raise -slow-seconds")
+		return t, errors.New("the warm-up has used half of the backlog: raise -slow-seconds")
 	}
-	last, began := first, time.Now()
+	last, began, openBefore := first, time.Now(), s.totalOpenTime()
 	took, err := timeUntil(ctx, func() (bool, error) {
 		_, last, _ = s.counts()
 		return time.Since(began) >= length || last >= expected/10*9, nil
 	})
-	return float64(last-first) / took, err
+	return throughput{float64(last-first) / took, (s.totalOpenTime() - openBefore).Seconds() / took}, err
 }
 
 // timeUntil returns the seconds until a condition holds.
