@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/finished"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/pipeline/supervisor"
@@ -204,6 +205,9 @@ func (s *Service) releaseTopics(ctx context.Context, p *Pipeline, remove bool) (
 	for _, m := range p.Members { // most have no such topic, so it is never listed as left
 		if m.Config[config.ParkSecret] != "" && remove {
 			_ = s.cluster.DeleteTopic(ctx, parked.Topic(m.Topic()))
+		}
+		if _, hasFunction := p.hostedBy(m); hasFunction && remove {
+			_ = s.cluster.DeleteTopic(ctx, finished.Topic(s.cluster.StateTopic(m.Name)))
 		}
 	}
 	for _, topic := range s.topicsOf(p) {

@@ -268,9 +268,10 @@ func (c *crew) engage(ctx context.Context, want Canary, t *tally) error {
 		}
 		return f, nil
 	}
-	options := poolOptions{apply: k.apply, log: c.Logger, usage: t.usage, backlog: c.backlogRules()}
+	options := poolOptions{apply: k.apply, log: c.Logger, usage: t.usage, backlog: c.backlogRules(), finished: c.finished}
 	options.backlog.retry = dispatch.RetryPolicy{} // the current version retries
 	k.pool, err = newPool(ctx, plan, options)
+	c.canaryPool.Store(k.pool)
 	if err != nil {
 		k.cut()
 		return err

@@ -29,10 +29,14 @@ type crew struct {
 	state  *taskState      // nil unless the function may keep state
 	pool   *pool
 	shadow atomic.Pointer[shadow] // nil: there is none
+	// canaryPool is the pool of the latest canary, which may have ended.
+	canaryPool atomic.Pointer[pool]
 	// checkpoint is nil if the step has no contract. contract is that of the version in the checkpoint.
 	book       *contractBook
 	checkpoint *checkpoint
 	contract   atomic.Pointer[Contract]
+	// finished is nil unless the step keeps its results across a planned stop.
+	finished *finishedCalls
 	// unread and queued count the changes that wait for the step in its input, and as parked changes.
 	// stopped counts the parked changes behind a failure, which need no instances.
 	unread, queued, stopped atomic.Int64
@@ -61,6 +65,7 @@ func newCrew(ctx context.Context, d runner.Deps, o Options, state *taskState, bo
 		}
 	}
 	defer d.Live.Enter(runner.WaitFunction)()
+	c.finished = loadFinishedCalls(ctx, d, &o)
 	if err := c.begin(ctx); err != nil {
 		return nil, err
 	}
@@ -70,6 +75,9 @@ func newCrew(ctx context.Context, d runner.Deps, o Options, state *taskState, bo
 			c.close()
 			return nil, err
 		}
+	}
+	if c.finished != nil {
+		d.EndCallsOnStop(c.endCallsBy)
 	}
 	if o.Program {
 		d.FinishCallsOnStop()
@@ -98,6 +106,7 @@ func (c *crew) begin(ctx context.Context) (err error) {
 	options := poolOptions{
 		apply: c.apply, log: c.Logger, usage: cmp.Or(c.opts.Usage, &c.Progress.Usage), backlog: c.backlogRules(),
 		noteRetry: c.Settings.Retry.Note, tablesCanWait: c.Settings.StepRetry > 0 && !c.Settings.Dead.TolerateAll,
+		finished: c.finished,
 	}
 	options.backlog.accept = c.state.accept
 	c.pool, err = newPool(ctx, plan, options)
@@ -172,7 +181,16 @@ func (c *crew) run(ctx context.Context, g *errgroup.Group) {
 	g.Go(runner.Guard(c.Logger, func() error { return c.shadows(ctx, toShadows) }))
 }
 
-// close ends all instances.
+// endCallsBy is pool.endCallsBy for all versions. It does not wait for the door, behind which the
+// shares of a canary may be changing.
+func (c *crew) endCallsBy(end time.Time) {
+	c.pool.endCallsBy(end)
+	if p := c.canaryPool.Load(); p != nil {
+		p.endCallsBy(end)
+	}
+}
+
+// close ends all instances, and saves their results if the task stops as planned.
 func (c *crew) close() {
 	if c.opts.Program {
 		c.Progress.Load.WatchFunction(nil)
@@ -182,6 +200,7 @@ func (c *crew) close() {
 		k.pool.close()
 	}
 	c.pool.close()
+	c.finished.save(c.pool.ctx)
 }
 
 // submit queues a batch; behind is how many records there are after it.
@@ -212,12 +231,40 @@ func (c *crew) submit(ctx context.Context, b *batch, behind int64) error {
 	if c.canary != nil {
 		var theirs []int
 		mine, theirs = c.canary.split(b, mine)
+		theirs, err = c.reuseResults(ctx, b, theirs, c.canary.pool)
+		if err != nil {
+			return err
+		}
 		c.canary.pool.add(b, theirs, behind*int64(c.canary.Share)/Whole)
 	}
-	if len(mine) > 0 {
+	mine, err = c.reuseResults(ctx, b, mine, c.pool)
+	if err == nil && len(mine) > 0 {
 		c.pool.add(b, mine, behind)
 	}
-	return nil
+	return err
+}
+
+// reuseResults finishes the messages that a pool's version has handled before a stop. It returns the
+// indexes of the others.
+func (c *crew) reuseResults(ctx context.Context, b *batch, indexes []int, p *pool) (rest []int, _ error) {
+	if !c.finished.hasEarlier() {
+		return indexes, nil
+	}
+	digest := p.current().Digest
+	for _, i := range indexes {
+		o, ok := c.finished.take(digest, &b.in[i])
+		if !ok {
+			rest = append(rest, i)
+			continue
+		}
+		out := []Outcome{o}
+		if err := c.checkpoint.checkValues(ctx, b.in[i:i+1], out); err != nil {
+			return nil, err
+		}
+		p.acceptEarlier(out)
+		b.finish(i, &out[0])
+	}
+	return rest, nil
 }
 
 func (c *crew) hasCanary() bool {

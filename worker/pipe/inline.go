@@ -106,6 +106,14 @@ func (f *Inline) failure() error {
 	return f.main.pool.failure()
 }
 
+// NoteStored lets the steps forget their results if the gate is empty. The goroutine that passes the
+// gate must call it between batches, and before Close, unless its target may still roll them back.
+func (f *Inline) NoteStored() {
+	if f != nil {
+		f.main.finished.noteStored()
+	}
+}
+
 // Cut returns how many of n messages should go through together, so that a sink writes what a slow function has done
 // after about a second.
 func (f *Inline) Cut(n int) int {
@@ -236,6 +244,9 @@ func (f *Inline) needsRows(in []kafka.Fetched) bool {
 	if len(f.main.opts.OrderBy) > 0 || state.scale.hasCaps() {
 		return true
 	}
+	if in[0].Offset < 0 && f.main.finished.hasEarlier() { // the earlier task may have known the speed
+		return true
+	}
 	isLoaded := func(m kafka.Fetched) bool { return tableevent.Has(m.Headers, tableevent.SnapshotHeader) }
 	if state.speed.changes == 0 && slices.ContainsFunc(in, isLoaded) {
 		return false // the function tries a few rows of a group by itself, and a fast one keeps its groups
@@ -249,9 +260,12 @@ func (c *crew) splitRows(in []kafka.Fetched, out []Outcome) {
 	c.door <- struct{}{}
 	defer func() { <-c.door }()
 	results, bounds := resultsOf(in, out)
-	split := keepAll(len(results))
+	split, hasEarlier := keepAll(len(results)), c.finished.hasEarlier()
 	for i := range results {
 		if countChanges(&results[i]) == 1 || !c.filter.needsCall(&results[i]) {
+			continue
+		}
+		if hasEarlier && c.finished.has(c.pool.current().Digest, &results[i]) {
 			continue
 		}
 		split[i].Action = Replace

@@ -16,6 +16,8 @@ const (
 // instance is one running function. The pool's mutex guards its fields.
 type instance struct {
 	function Function
+	// digest is that of its version, and never changes.
+	digest string
 	// concurrency is at least 1.
 	concurrency int
 	// calls has room for all open calls. callers counts the goroutines that read it.

@@ -245,6 +245,7 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 		return err
 	}
 	defer hands.close()
+	defer hands.finished.noteStored()
 	if parking != nil {
 		parking.Steps, hands.routes[parking.log.Topic] = inlineOf(nil, hands), true
 		d.Signals.Set(parking.Signals(nil))
@@ -329,6 +330,7 @@ func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 		if !l.readsDuringPause() {
 			l.Gate.Wait(ctx.Done())
 		}
+		l.crew.finished.noteStored()
 		msgs, late, err := l.poll(ctx)
 		if err != nil {
 			return l.Explain(err)

@@ -46,6 +46,8 @@ type poolOptions struct {
 	backlog backlogRules
 	// noteRetry, if set, gets the cause of a retry, and nil when no change waits for one.
 	noteRetry func(error)
+	// finished, which may be nil, gets the outcomes of a slow function.
+	finished *finishedCalls
 	// tablesCanWait turns an unreachable function into a failure of its rows, and not of the task.
 	tablesCanWait bool
 }
@@ -78,6 +80,8 @@ type pool struct {
 	// emptied, if set, is closed when all work is finished. While isHurried, a retry restarts the task.
 	emptied   chan struct{}
 	isHurried bool
+	// lastStartAt, if set, is the time after which no call starts, because the task stops.
+	lastStartAt time.Time
 	// retryNotedAt is zero unless noteRetry has a cause.
 	retryNotedAt time.Time
 }
@@ -88,6 +92,8 @@ type call struct {
 	in   []kafka.Fetched
 	// slots is the number of changes that the instance takes at a time in such calls, or 0 for a large call.
 	slots int
+	// isCostly is true unless the function is known to be fast.
+	isCostly bool
 }
 
 // newPool starts the least number of instances and returns when they are up.
@@ -166,6 +172,15 @@ func (p *pool) wait(ctx context.Context, b *batch) error {
 	}
 }
 
+// acceptEarlier stores the keyed state of outcomes that have needed no call.
+func (p *pool) acceptEarlier(out []Outcome) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.backlog.accept != nil {
+		p.backlog.accept(out)
+	}
+}
+
 // withdraw skips jobs if all of them wait in this pool, and reports whether it has done so.
 func (p *pool) withdraw(jobs []job) bool {
 	p.mu.Lock()
@@ -182,6 +197,14 @@ func (p *pool) withdraw(jobs []job) bool {
 	return true
 }
 
+// endCallsBy starts only calls that will probably end before a time. Until then, the task may still
+// finish all its work.
+func (p *pool) endCallsBy(end time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lastStartAt = end.Add(-max(time.Until(end)/2, 2*p.speed.changeTime, 2*p.speed.cost()))
+}
+
 // schedule starts the calls and the instances that the work needs. It runs after each event, with mu held.
 func (p *pool) schedule() {
 	if p.ctx.Err() != nil {
@@ -191,12 +214,17 @@ func (p *pool) schedule() {
 	if want > 1 || p.speed.waits() {
 		p.work.orderByKeys()
 	}
+	if !p.lastStartAt.IsZero() && now.After(p.lastStartAt) {
+		return
+	}
 	for p.work.CanStart(now) {
 		in := p.instances.free(now, p.speed.waits(), want)
 		if in == nil {
 			break
 		}
-		p.send(in, p.nextCall(now, in, want), now)
+		c := p.nextCall(now, in, want)
+		c.isCostly = p.speed.changes == 0 || p.speed.isSlow() || p.scale.hasCaps()
+		p.send(in, c, now)
 	}
 	p.resize(now, want)
 	p.wakeAt(p.work.WakeAt(now))
@@ -259,6 +287,9 @@ func (p *pool) nextCall(now time.Time, in *instance, want int) *call {
 func (p *pool) run(in *instance, c *call) error {
 	began := time.Now()
 	out, err := p.apply(p.ctx, in.function, c.in)
+	if err == nil && len(out) == len(c.in) && c.isCostly {
+		p.finished.add(in.digest, c.in, out)
+	}
 	switch {
 	case p.ctx.Err() != nil:
 		return p.ctx.Err()

@@ -107,6 +107,7 @@ func (p *pool) noteFailedStart(err error) error {
 // adopt takes a started function, and closes it when it retires or the pool ends.
 func (p *pool) adopt(f Function, plan *Plan, startTime time.Duration) {
 	in := newInstance(f)
+	in.digest = plan.Digest
 	p.instances.up, p.instances.startTime = append(p.instances.up, in), startTime
 	if plan == p.plan {
 		p.speed.noteProfile(ProfileOf(f), p.backlog.isSerial)
@@ -210,7 +211,7 @@ func (s poolState) portion() int { return max(s.slots(), int(min(s.perSecond(), 
 
 // isSlow reports whether the function limits the task more than the task's own work does.
 func (s poolState) isSlow() bool {
-	return s.speed.waits() || s.speed.cost() >= slowChange || s.scale.hasCaps()
+	return s.speed.isSlow() || s.scale.hasCaps()
 }
 
 // load describes the pool for the status. behind counts the changes that are not submitted yet.

@@ -40,6 +40,9 @@ func (s *speed) waits() bool {
 	return s.concurrency > 1 && (s.changeTime == 0 || s.changeTime >= slowChange)
 }
 
+// isSlow reports whether the function waits or computes for long.
+func (s *speed) isSlow() bool { return s.waits() || s.cost() >= slowChange }
+
 // slots returns the number of calls that an instance takes at a time.
 func (s *speed) slots() int {
 	if s.waits() {

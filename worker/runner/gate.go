@@ -70,6 +70,13 @@ func (g *Gate) Resting() bool {
 	return g.paused.Load() && g.hand == 0
 }
 
+// IsEmpty reports whether all batches that have entered are written.
+func (g *Gate) IsEmpty() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.hand == 0
+}
+
 // Shuts returns a channel that is closed once the gate is shut: who waits for more to write with what it has should
 // not wait on.
 func (g *Gate) Shuts() <-chan struct{} {

@@ -81,6 +81,8 @@ type Live struct {
 	retryIf atomic.Pointer[func() bool]
 	// finishUnder is the lease of an attempt that finishes its open calls at a stop, or nil.
 	finishUnder atomic.Pointer[Held]
+	// endCalls has the argument of EndCallsOnStop.
+	endCalls atomic.Pointer[func(time.Time)]
 
 	gone sync.Mutex // guards: left; taken before all other locks
 	// left: cut off, and without effect from now on.

@@ -14,6 +14,14 @@ func (d Deps) FinishCallsOnStop() {
 	}
 }
 
+// EndCallsOnStop is for an attempt that can save the results of its calls without resting. A planned
+// stop passes endBy the time at which it will cancel the attempt, which should then have no open call.
+func (d Deps) EndCallsOnStop(endBy func(time.Time)) {
+	if d.Live != nil {
+		d.Live.endCalls.Store(&endBy)
+	}
+}
+
 // finishCalls lets an attempt finish its open calls and store its progress, if it has asked for
 // that. It reports whether the attempt has ended meanwhile.
 func (u *Unit) finishCalls(live *Live, done <-chan error) (ended bool) {
@@ -23,14 +31,26 @@ func (u *Unit) finishCalls(live *Live, done <-chan error) (ended bool) {
 	}
 	u.Gate.setStopping(true)
 	limit, check := time.After(u.Policy.Grace), time.Tick(restCheckEvery)
-	for !u.Gate.Resting() && lease.Check() == nil {
+	endCalls := func(by time.Time) {
+		if end := live.endCalls.Load(); end != nil {
+			(*end)(by)
+		}
+	}
+	endCalls(time.Now().Add(u.Policy.Grace))
+	for lease.Check() == nil {
+		if u.Gate.Resting() {
+			endCalls(time.Now()) // inside a source's transaction, a further batch can join at any time
+			if u.Gate.Resting() {
+				break
+			}
+		}
 		select {
 		case err := <-done:
 			u.Logger.Debug("attempt ended during its stop", "err", err)
 			return true
 		case <-limit:
-			u.Logger.Warn("the task's open calls did not finish within shutdown-timeout-ms; they will be repeated",
-				"waited", u.Policy.Grace)
+			u.Logger.Warn("the task did not finish its work within shutdown-timeout-ms; calls that are still open will be "+
+				"repeated", "waited", u.Policy.Grace)
 			return false
 		case <-check:
 		}

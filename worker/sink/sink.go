@@ -324,7 +324,9 @@ func (l *loop) run(ctx context.Context) error {
 	reading, stop := context.WithCancel(ctx)
 	defer l.reading.Wait()
 	defer stop()
+	defer l.noteStored()
 	for {
+		l.noteStored()
 		for !l.Gate.Enter() && ctx.Err() == nil && !l.ends() {
 			if l.open.staged { // the target's transaction must not keep its locks during a pause
 				return runner.ErrAgain
@@ -362,6 +364,13 @@ func (l *loop) run(ctx context.Context) error {
 			}
 		}
 		l.Gate.Done(1)
+	}
+}
+
+// noteStored lets the steps forget their results, if the target has committed them all.
+func (l *loop) noteStored() {
+	if !l.open.staged && l.flow.isEmpty() {
+		l.function.NoteStored()
 	}
 }
 

@@ -102,6 +102,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 		return err
 	}
 	defer inline.Close()
+	defer inline.NoteStored()
 	if parking != nil {
 		parking.Steps = inline
 	}
@@ -281,6 +282,7 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 			next, cancel := context.WithTimeout(ctx, l.pollSlice())
 			slice, end = next, cancel //nolint:fatcontext // a child of ctx, not of the one that it replaces
 		}
+		l.function.NoteStored()
 		leave := l.Live.Call(runner.WaitSource)
 		batch, err := l.input.Poll(slice)
 		leave()

@@ -18,6 +18,8 @@ import (
 type billingAPI struct {
 	url    string
 	isBusy atomic.Bool
+	// isQuick ends the delay.
+	isQuick atomic.Bool
 
 	mu      sync.Mutex // guards: the rest
 	changes map[string]bool
@@ -37,7 +39,9 @@ func newBillingAPI(t *testing.T) *billingAPI {
 		s.changes[string(body)] = true
 		s.calls++
 		s.mu.Unlock()
-		time.Sleep(50 * time.Millisecond)
+		if !s.isQuick.Load() {
+			time.Sleep(50 * time.Millisecond)
+		}
 		_, _ = io.WriteString(w, "1")
 	}))
 	t.Cleanup(server.Close)

@@ -298,7 +298,8 @@ var pipelineShards = []suite{
 			systest: "TestFunctionChainThroughKill TestFunctionShadow TestFunctionReplay",
 			pipelinetest: `
 				TestFunctionsAndEvents TestFunctionOnFleet TestFunctionTargetBacklog TestSlowStep TestRepeatedCalls
-				TestPlannedCallsAreTheRealOnes TestQueuedChangesArrive TestParkedRowsOfFunctionTarget`,
+				TestPlannedCallsAreTheRealOnes TestQueuedChangesArrive TestParkedRowsOfFunctionTarget
+				TestPlannedStopsRepeatNoCall`,
 		},
 	},
 	{

@@ -66,6 +66,19 @@ func TestStateTopic(t *testing.T) {
 	}
 }
 
+func TestTopicOfFinishedCalls(t *testing.T) {
+	for destination, want := range map[string]bool{"": true, "true": false} {
+		needs := ClusterNeeds("", "5f0c", "")
+		needs.Add("c", connectors.KindSink, map[string]string{
+			"stream.tables": "", "transforms": "f", "transforms.f.type": "function", "transforms.f.function.name": "f",
+			"transforms.f.function.destination": destination,
+		})
+		if script := needs.Script("User:a"); strings.Contains(script, "connect-c-calls") != want {
+			t.Errorf("destination %q:\n%s", destination, script)
+		}
+	}
+}
+
 // A shell runs the script, with programs that print their arguments in place of Kafka's tools.
 func TestScript(t *testing.T) {
 	dir := t.TempDir()

@@ -10,8 +10,10 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/finished"
 	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/function/parked"
+	"github.com/millrace/millrace/internal/function/workload"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/kafka/ledger"
 )
@@ -94,6 +96,11 @@ func (n *Needs) Add(name string, kind connectors.Kind, given map[string]string) 
 		n.write(parked.Topic(output), withChosenReplicas(kafka.LogTopicConfig(), given))
 		n.allow("topic", literal, parked.Topic(output), "Delete") // for the changes that have passed
 	}
+	if runsStepFunction(given) {
+		topic := finished.Topic(keyed.Changelog(n.names.Group(name, "")))
+		n.write(topic, withChosenReplicas(finished.TopicConfig(), given))
+		n.allow("topic", literal, topic, "Delete") // for the results that a task has loaded
+	}
 	if given[config.ConnectorClass] == "kafka-sink" && given["bootstrap.servers"] == "" {
 		n.write(n.names.SinkOffsets(), kafka.OffsetsTopicConfig())
 		n.note(name, "create the topics that it writes, and allow Write and DescribeConfigs on them")
@@ -103,6 +110,13 @@ func (n *Needs) Add(name string, kind connectors.Kind, given map[string]string) 
 		n.allow("topic", literal, dead, "Delete") // for deleting replayed letters
 		n.allow("transactional-id", literal, n.names.Prefixed("millrace-replay-"+dead), "Write")
 	}
+}
+
+// runsStepFunction reports whether a connector of a pipeline runs a function that is a step.
+func runsStepFunction(given map[string]string) bool {
+	keys, _ := workload.FunctionKeys(given)
+	_, isTarget := given[config.StreamTables]
+	return keys != nil && keys["function.destination"] == "" && (isTarget || given[config.ParkSecret] != "")
 }
 
 func keepsState(given map[string]string) bool {

@@ -1,6 +1,6 @@
 // Command handlers serves the function of the benchmarks that its argument names: stateless, counting, mask, or the
 // URL of a service to call. With a URL, CONCURRENCY sets the calls in flight, COMPUTE adds work to each
-// call, and PLAIN_LOOP calls the handler without Millrace.
+// call, COUNT adds keyed state, and PLAIN_LOOP calls the handler without Millrace.
 package main
 
 import (
@@ -35,6 +35,9 @@ func main() {
 	}
 	if os.Getenv("COMPUTE") != "" {
 		f.OnChange = compute
+	}
+	if os.Getenv("COUNT") != "" {
+		f.OnChange, f.State, f.StateKey = callAndCount, true, []string{"customer_id"}
 	}
 	if os.Getenv("PLAIN_LOOP") != "" {
 		panic(plainLoop())
@@ -83,6 +86,13 @@ func counting(_ context.Context, c millrace.RowChange) ([]millrace.RowChange, er
 	}
 	c.Row["n"] = n + 1
 	return []millrace.RowChange{c}, c.State.Set(n+1, 0)
+}
+
+func callAndCount(ctx context.Context, c millrace.RowChange) ([]millrace.RowChange, error) {
+	if _, err := callService(ctx, c); err != nil {
+		return nil, err
+	}
+	return counting(ctx, c)
 }
 
 func callService(ctx context.Context, c millrace.RowChange) ([]millrace.RowChange, error) {

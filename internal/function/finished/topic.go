@@ -1,0 +1,57 @@
+package finished
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/internal/kafka"
+)
+
+// messageBytesMax is below the default limit of a topic. Save leaves out a larger result.
+const messageBytesMax = 900 << 10
+
+// Topic returns the topic of a connector's finished calls. stateTopic is the connector's
+// keyed.Changelog, whether or not that exists.
+func Topic(stateTopic string) string { return strings.TrimSuffix(stateTopic, "-state") + "-calls" }
+
+// TopicConfig returns the settings of that topic.
+func TopicConfig() kafka.TopicConfig {
+	return kafka.TopicConfig{Partitions: 1, Configs: map[string]string{"cleanup.policy": "delete"}}
+}
+
+// IsEmpty reports whether Save would write nothing.
+func (r *Results) IsEmpty() bool { return len(r.recent)+len(r.earlier) == 0 }
+
+// Save writes all results to an existing topic.
+func (r *Results) Save(ctx context.Context, producer *kafka.Producer, topic string) error {
+	var msgs []kafka.Message
+	for _, entry := range r.sealAll() {
+		if len(entry) <= messageBytesMax {
+			msgs = append(msgs, kafka.Message{Topic: topic, Value: entry})
+		}
+	}
+	if err := producer.Send(ctx, msgs); err != nil {
+		return err
+	}
+	return producer.Commit(ctx)
+}
+
+// Load moves the results from a topic into r. A missing topic has none. After an error, r may have
+// some or all of them.
+func (r *Results) Load(ctx context.Context, c kafka.Config, admin *kafka.Admin, topic string) error {
+	topics, err := admin.Topics(ctx) // asking for the topic itself could create it, or be refused
+	if err != nil || !slices.Contains(topics, topic) {
+		return err
+	}
+	var end int64
+	err = kafka.ReadToEnd(ctx, c, admin, topic, []int32{0}, func(m kafka.Fetched) error {
+		r.restore(m.Value)
+		end = m.Offset + 1
+		return nil
+	})
+	if err != nil || end == 0 {
+		return err
+	}
+	return admin.DeleteRecords(ctx, topic, map[int32]int64{0: end})
+}

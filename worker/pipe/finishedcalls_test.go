@@ -1,0 +1,60 @@
+package pipe
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/millrace/millrace/internal/function/keyed"
+	"github.com/millrace/millrace/internal/kafka"
+)
+
+func TestOutcomeSurvivesItsEncoding(t *testing.T) {
+	t.Parallel()
+	want := Outcome{
+		Action: Replace, State: []keyed.Entry{{Key: "a", Value: []byte("1")}, {Key: "deleted"}},
+		Records: []kafka.Message{
+			{Topic: "t", Key: []byte{}, TimestampMS: 7, Headers: []kafka.Header{{Key: "null"}, {Key: "h", Value: []byte("v")}}},
+			{Value: []byte("value")},
+		},
+	}
+	if got, ok := decodeOutcome(encodeOutcome(&want)); !ok || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestFinishedCallsServeOnlyEqualCalls(t *testing.T) {
+	t.Parallel()
+	d, _ := bench(t)
+	d.Pipeline, d.Config = "p", map[string]string{"function.name": "f", "function.config.salt": "1"}
+	row := func(id, n int) kafka.Fetched {
+		m := streamMessage("t", testRow{ID: id, N: n})
+		return kafka.Fetched{Topic: m.Topic, Offset: int64(n), Value: m.Value, Headers: m.Headers}
+	}
+	in := []kafka.Fetched{row(1, 1), row(1, 2), row(2, 3)}
+	step := &Options{Program: true}
+	afterStop := func(isPlanned bool, edit func()) *finishedCalls {
+		k := loadFinishedCalls(t.Context(), d, step)
+		k.results.ForgetEarlier()
+		k.add("v1", in, []Outcome{{Action: Fail}, {Action: Keep}, {Action: Drop}})
+		d.Gate.Set(isPlanned)
+		k.save(t.Context())
+		edit()
+		return loadFinishedCalls(t.Context(), d, step)
+	}
+	requireActions := func(what string, k *finishedCalls, digest string, in []kafka.Fetched, want ...Action) {
+		t.Helper()
+		for i := range in {
+			if o, ok := k.take(digest, &in[i]); ok != (want[i] != 0) || ok && o.Action != want[i] {
+				t.Errorf("%s: message %d has the action %d (%t), want %d", what, i, o.Action, ok, want[i])
+			}
+		}
+	}
+	unchanged := func() {}
+	requireActions("equal calls", afterStop(true, unchanged), "v1", in[1:], Keep, Drop)
+	requireActions("a second start", loadFinishedCalls(t.Context(), d, step), "v1", in[1:], 0, 0)
+	requireActions("behind a repeated call of the key", afterStop(true, unchanged), "v1", in, 0, 0, Drop)
+	requireActions("a failed task", afterStop(false, unchanged), "v1", in[2:], 0)
+	requireActions("another version", afterStop(true, unchanged), "v2", in[2:], 0)
+	requireActions("another row", afterStop(true, unchanged), "v1", []kafka.Fetched{row(3, 3)}, 0)
+	requireActions("another config", afterStop(true, func() { d.Config["function.config.salt"] = "2" }), "v1", in[2:], 0)
+}
