@@ -1,0 +1,128 @@
+package schedule
+
+import "time"
+
+const (
+	// After staleAfter without a measurement, a batch of at least probedRecordsMin begins with a short
+	// run. Otherwise one transaction could take a whole batch into a target that has become slow.
+	staleAfter       = 2 * time.Second
+	probeRecords     = 32
+	probedRecordsMin = 256
+	// runTime is the usual time of a run. A plan has at most runsPerConnection runs for each connection.
+	runTime           = 500 * time.Millisecond
+	runsPerConnection = 4
+	// slowWrite is the time for a change from which on a target waits, or works hard.
+	slowWrite = 200 * time.Microsecond
+	// failuresMax is the number of failed plans in a row after which the tuner pauses.
+	failuresMax = 3
+)
+
+// Plan is the next part of a batch. Without runs, one transaction writes the rest of the batch.
+type Plan struct {
+	Runs  []Run
+	Width int
+	// isTrial means that the search for the width measures the plan.
+	isTrial bool
+}
+
+// End returns the position behind the plan's records.
+func (p Plan) End() int { return p.Runs[len(p.Runs)-1].To }
+
+func (p Plan) records() int { return p.End() - p.Runs[0].From }
+
+// Tuner plans the runs of a task. It begins with one connection, and keeps further ones only while
+// they make the target faster.
+type Tuner struct {
+	costs      costs
+	measuredAt time.Time
+	search     search
+	// failures counts the failed plans in a row. The tuner plans no runs before resumeAt.
+	failures int
+	resumeAt time.Time
+}
+
+// NewTuner returns a tuner for at most so many connections.
+func NewTuner(connectionsMax int) *Tuner {
+	return &Tuner{search: search{widthMax: connectionsMax, width: 1}}
+}
+
+// Width returns the number of connections that have proved useful.
+func (t *Tuner) Width() int { return t.search.width }
+
+// MayUseRuns reports whether Plan may return runs for so many records.
+func (t *Tuner) MayUseRuns(records int, now time.Time) bool {
+	switch {
+	case t.search.widthMax < 2 || now.Before(t.resumeAt):
+		return false
+	case t.isStale(now):
+		return records >= probedRecordsMin
+	}
+	return t.costs.widthFor(records) > 1
+}
+
+// IsFast reports whether the target is known to write quickly, so that small plans gain little.
+func (t *Tuner) IsFast(now time.Time) bool { return !t.isStale(now) && t.costs.write < slowWrite }
+
+func (t *Tuner) isStale(now time.Time) bool {
+	return t.costs.commit == 0 || now.Sub(t.measuredAt) > staleAfter
+}
+
+// Plan returns the runs for the next records of a batch. All records before from are committed.
+func (t *Tuner) Plan(b *Batch, from int, now time.Time) Plan {
+	left := b.End - from
+	if !t.MayUseRuns(left, now) {
+		return Plan{}
+	}
+	if t.isStale(now) {
+		return Plan{Runs: b.Cut(from, probeRecords, 1), Width: 1}
+	}
+	if width, records, ok := t.search.nextTrial(t.costs, left, now); ok {
+		return Plan{Runs: b.Cut(from, records, width), Width: width, isTrial: true}
+	}
+	width := min(t.search.width, t.costs.widthFor(left))
+	round := width * t.costs.runRecords(runTime, width)
+	rounds := min(runsPerConnection, (left+round-1)/round)
+	plan := Plan{Runs: b.Cut(from, rounds*round, rounds*width), Width: width}
+	if width == 1 && plan.End() == b.End || t.mergingWins(b, plan) {
+		return Plan{}
+	}
+	return plan
+}
+
+// mergingWins reports whether one transaction for the rest of the batch needs clearly less time for a
+// record than a plan. It writes each key only once.
+func (t *Tuner) mergingWins(b *Batch, plan Plan) bool {
+	from := plan.Runs[0].From
+	merged := float64(t.costs.write) * float64(b.distinctKeys(from)) / float64(b.End-from)
+	planned := float64(t.costs.estimate(plan.Runs, plan.Width)) / float64(plan.records())
+	return merged < 0.8*planned
+}
+
+// Observe notes a plan whose runs have all committed in so much time.
+func (t *Tuner) Observe(plan Plan, effort Effort, took time.Duration, now time.Time) {
+	t.costs.learn(effort)
+	t.measuredAt, t.failures = now, 0
+	if plan.isTrial {
+		t.search.observe(float64(plan.records())/took.Seconds(), took, t.costs, now)
+	} else {
+		t.search.watch(t.costs)
+	}
+}
+
+// ObserveMerged notes a single transaction with so many writes.
+func (t *Tuner) ObserveMerged(writes int, took time.Duration, now time.Time) {
+	if writes >= probeRecords {
+		t.costs.learnWrites(writes, took, 2) // its commit counts as the second command
+		t.measuredAt = now
+		t.search.watch(t.costs)
+	}
+}
+
+// Fail notes a plan of which some runs have not committed.
+func (t *Tuner) Fail(plan Plan, now time.Time) {
+	t.search.narrow(plan.Width, now)
+	t.failures++
+	if t.failures >= failuresMax {
+		t.resumeAt = t.search.nextAt
+	}
+}
