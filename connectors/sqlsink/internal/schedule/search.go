@@ -40,14 +40,17 @@ type trial struct {
 	baseRate float64
 }
 
-// nextTrial returns the width and size of the next plan, if that belongs to a trial.
+// isDue reports whether the pause after the last trial is over.
+func (s *search) isDue(now time.Time) bool { return !now.Before(s.nextAt) }
+
+// nextTrial returns the width and size of a trial's next plan, if the batch suits one.
 func (s *search) nextTrial(c costs, left int, now time.Time) (width, records int, ok bool) {
 	if s.trial.baseRate > 0 && now.Sub(s.trial.beganAt) < trialAgeMax {
 		return s.trial.candidate, s.trial.records, left >= s.trial.records*3/4
 	}
 	s.trial = trial{}
 	candidate := s.candidate(c.widthFor(left))
-	if now.Before(s.nextAt) || candidate == 0 {
+	if candidate == 0 {
 		return 0, 0, false
 	}
 	wide := max(s.width, candidate)

@@ -76,17 +76,27 @@ func (t *Tuner) Plan(b *Batch, from int, now time.Time) Plan {
 	if t.isStale(now) {
 		return Plan{Runs: b.Cut(from, probeRecords, 1), Width: 1}
 	}
-	if width, records, ok := t.search.nextTrial(t.costs, left, now); ok {
-		return Plan{Runs: b.Cut(from, records, width), Width: width, isTrial: true}
+	useful := t.costs.widthFor(left)
+	if t.search.isDue(now) && !t.mergingWins(b, t.usualPlan(b, from, min(t.search.widthMax, useful))) {
+		if width, records, ok := t.search.nextTrial(t.costs, left, now); ok {
+			return Plan{Runs: b.Cut(from, records, width), Width: width, isTrial: true}
+		}
 	}
-	width := min(t.search.width, t.costs.widthFor(left))
-	round := width * t.costs.runRecords(runTime, width)
-	rounds := min(runsPerConnection, (left+round-1)/round)
-	plan := Plan{Runs: b.Cut(from, rounds*round, rounds*width), Width: width}
-	if width == 1 && plan.End() == b.End || t.mergingWins(b, plan) {
+	width := min(t.search.width, useful)
+	if width == 1 && left <= runsPerConnection*t.costs.runRecords(runTime, 1) {
 		return Plan{}
 	}
-	return plan
+	if plan := t.usualPlan(b, from, width); !t.mergingWins(b, plan) {
+		return plan
+	}
+	return Plan{}
+}
+
+// usualPlan returns the runs for so many connections outside a trial.
+func (t *Tuner) usualPlan(b *Batch, from, width int) Plan {
+	round := width * t.costs.runRecords(runTime, width)
+	rounds := min(runsPerConnection, (b.End-from+round-1)/round)
+	return Plan{Runs: b.Cut(from, rounds*round, rounds*width), Width: width}
 }
 
 // mergingWins reports whether one transaction for the rest of the batch needs clearly less time for a

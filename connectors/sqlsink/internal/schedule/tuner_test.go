@@ -114,7 +114,7 @@ func TestWidthFollowsTheBenefit(t *testing.T) {
 		"waiting":             {waiting, 2, 16, 16, 9},
 		"waiting, a hot row":  {hot, 2, 16, 16, 8},
 		"waiting and distant": {distant, 20, 8, 16, 6},
-		"only hot rows":       {few, 100, 1, 16, 0.8},
+		"only hot rows":       {few, 100, 1, 1, 0.95},
 	} {
 		k := newModelTask(16)
 		speedup := k.speedup(c.target, c.batches)
