@@ -7,6 +7,9 @@ import "context"
 // topic in Origin.
 const StreamTopicKey = "stream.topic"
 
+// StreamParallelKey is the config key with which a pipeline lets a sink use more connections by default.
+const StreamParallelKey = "stream.parallel"
+
 // PausedTablesKey is the config key of a sink's paused tables.
 const PausedTablesKey = "paused.tables"
 

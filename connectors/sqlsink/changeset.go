@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/schedule"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
@@ -49,6 +50,8 @@ type pending struct {
 	// changes are in the order of their records. Those that a later change of their key has replaced stay.
 	changes []sqldb.Change
 	last    map[string]int // of each key, in changes
+	// previous has for each change of put the index of its key's previous one, or schedule.NoChange.
+	previous []int
 	// replaced: a key has had more than one change.
 	replaced bool
 	// deletes and writes: there are, or were, such among them.
@@ -76,6 +79,16 @@ func (t *changeSet) add(records []record.Record) {
 func (t *changeSet) forget() {
 	clear(t.pending)
 	t.order, t.stale = t.order[:0], false
+}
+
+// tables returns the pending changes of each table that has some.
+func (t *changeSet) tables() (all []*pending) {
+	for _, name := range t.order {
+		if p := t.pending[name]; len(p.changes) > 0 {
+			all = append(all, p)
+		}
+	}
+	return all
 }
 
 // readChange returns a record's change with its key, or nil if it changes no row.
@@ -244,7 +257,9 @@ func (p *pending) complete(key string, c sqldb.Change) record.Row {
 
 func (p *pending) put(key string, c sqldb.Change) {
 	c.Since = c.Index
+	previous := schedule.NoChange
 	if at, ok := p.last[key]; ok {
+		previous = at
 		old := p.changes[at]
 		p.changes[at].Until, c.Since = c.Index, old.Since
 		p.replaced = true
@@ -255,7 +270,7 @@ func (p *pending) put(key string, c sqldb.Change) {
 	}
 	p.deletes, p.writes = p.deletes || c.Row == nil, p.writes || c.Row != nil
 	p.last[key] = len(p.changes)
-	p.changes = append(p.changes, c)
+	p.changes, p.previous = append(p.changes, c), append(p.previous, previous)
 }
 
 // sameKey is a quick test of whether two rows have one key. False says nothing: keyOf decides.

@@ -23,7 +23,12 @@ func (t *topicSink) commit(ctx context.Context) error {
 	if len(t.offsets.next) == 0 {
 		return nil
 	}
-	return t.flushWaiting(ctx, t.flushBatch(ctx, false))
+	behind := maps.Clone(t.offsets.behind)
+	err := t.flushWaiting(ctx, t.flushBatch(ctx, false))
+	if err == nil {
+		t.offsets.behind = behind // the batch does not come again
+	}
+	return err
 }
 
 // flushBatch commits the pending changes. If a unique index rejects rows, it tries smaller parts of the batch, down to
@@ -34,7 +39,7 @@ func (t *topicSink) flushBatch(ctx context.Context, persist bool) error {
 		return err
 	}
 	if len(cuts) == 0 && t.limits == nil {
-		all, err := t.writeSlices(ctx)
+		all, err := t.commitRuns(ctx)
 		if all {
 			t.flushed()
 		}
@@ -42,13 +47,14 @@ func (t *topicSink) flushBatch(ctx context.Context, persist bool) error {
 			return err
 		}
 	}
-	together, inOrder := len(t.changes.batch), !t.mixes()
+	together, inOrder, began := len(t.changes.batch), !t.mixes(), time.Now()
 	for n := 1; ; n++ {
 		err := t.flush(ctx, together, cuts)
 		if tp, ok := errors.AsType[notMine](err); ok { // its transaction, with its locks, has ended
 			return t.offsets.whose(ctx, tp.TopicPartition)
 		}
 		if err == nil {
+			t.parallel.observeMerged(t.changes.tables(), began)
 			t.flushed()
 			return nil
 		}

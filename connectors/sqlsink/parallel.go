@@ -1,155 +1,229 @@
 package sqlsink
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"sync"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/schedule"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
-// One connection keeps the server on one core. So a large batch is cut into slices of records that follow each other.
-// Their transactions write at the same time and commit in order, each with its offsets. The target goes through the
-// same states as with smaller batches (I3).
-//
-//	slice 0: write ──► offsets, commit
-//	slice 1: write ──► wait ─────────► keys that slice 0 has too, offsets, commit
-//
-// A slice that meets an error rolls back, as do those after it. The task then writes the rest with one connection.
-
-// sliceLeast is the least number of records that is worth a transaction of its own.
-const sliceLeast = 500
-
-// slicePatience is the least time that a slice waits for its turn. It must not wait for ever: the slice before it may
-// wait for one of its locks, and the server can't see that deadlock. Tests change it.
-var slicePatience = 250 * time.Millisecond
-
-// connectWithin bounds the wait for a further connection: a full pooler accepts it, and then does not answer.
-const connectWithin = 5 * time.Second
-
-var (
-	errBehindFailed = errors.New("an earlier transaction of the batch has failed")
-	errNoTurn       = errors.New("a transaction of the batch was slow, or waited for the locks of a later one")
-	errRefusedRows  = errors.New("the server refuses some rows")
+const (
+	// streamConnections is the default of connections.max on a stream topic.
+	streamConnections = 4
+	// connectionsLimit is its largest value, and its default in a new pipeline.
+	connectionsLimit = 16
 )
 
-// parallel writes the pending changes in slices.
+var errBlocked = errors.New("a transaction of the batch was slow, or waited for the locks of a later one")
+
+// runPlanner is a schedule.Tuner. Tests use fixed plans instead.
+type runPlanner interface {
+	MayUseRuns(records int, now time.Time) bool
+	IsFast(now time.Time) bool
+	Plan(b *schedule.Batch, from int, now time.Time) schedule.Plan
+	Observe(plan schedule.Plan, effort schedule.Effort, took time.Duration, now time.Time)
+	ObserveMerged(writes int, took time.Duration, now time.Time)
+	Fail(plan schedule.Plan, now time.Time)
+}
+
+// parallel writes pending changes over several connections, as package schedule orders them.
 type parallel struct {
 	*session
-	changes *changeSet
-	offsets *offsetTable
-	writer  *writer
-	// onStream gives further connections the settings of a stream.
-	onStream bool
-	further  []sqldb.Database // the connections beside the task's own
-	// connect and write say when to try again after a failure.
-	connect, write sqldb.Guess
-	reported       string // the last reason for fewer connections in the log
+	changes     *changeSet
+	offsets     *offsetTable
+	writer      *writer
+	planner     runPlanner
+	connections *connections
+	clashes     clashes
+	// reported is the last reason for fewer connections in the log.
+	reported string
 }
 
-func (p *parallel) close() (err error) {
-	for _, db := range p.further {
-		err = errors.Join(err, db.Close())
+func newParallel(changes *changeSet, offsets *offsetTable, w *writer) *parallel {
+	s := changes.session
+	return &parallel{
+		session: s, changes: changes, offsets: offsets, writer: w, connections: &connections{session: s},
+		planner: schedule.NewTuner(int(s.v.Int(ConnectionsMax))), clashes: clashes{},
 	}
-	p.further = nil
-	return err
 }
 
-// writeSlices commits as much of the batch as goes in parallel, and reports whether that was all. Otherwise the rest is
-// pending.
-func (t *topicSink) writeSlices(ctx context.Context) (all bool, err error) {
-	n := t.parallel.wanted(int(t.v.Int(ConnectionsMax)))
-	if n < 2 {
-		return false, nil
+// useForStream prepares for a stream topic, where connections.max has another default.
+func (p *parallel) useForStream() {
+	_ = p.connections.closeAll()
+	p.connections.onStream = true
+	switch {
+	case p.v.IsSet(ConnectionsMax):
+	case p.tc.Config[connectors.StreamParallelKey] == "true":
+		p.planner = schedule.NewTuner(connectionsLimit)
+	default:
+		p.planner = schedule.NewTuner(streamConnections)
 	}
-	why, err := t.needsOrder(ctx)
-	if why != "" {
-		t.parallel.fewer(why)
-	}
-	if why != "" || err != nil {
-		return false, err
-	}
-	batch := t.changes.batch
-	list := t.parallel.slices(t.parallel.connections(ctx, n), func(at int) bool {
-		return !sameMessage(&batch[at-1], &batch[at])
-	})
-	if len(list) < 2 {
-		return false, nil
-	}
-	failed, err := t.parallel.run(ctx, list)
-	if failed == nil || err != nil {
-		return failed == nil, err
-	}
-	return false, t.retake(ctx, 0, len(batch))
 }
 
-// wanted returns the number of slices for the batch.
-func (p *parallel) wanted(most int) int {
-	if n := min(most, len(p.changes.batch)/sliceLeast); n >= 2 && p.write.Due() {
-		return n
-	}
-	return 1
+// progress says how far runs have come in a batch.
+type progress struct {
+	// next is the position of the first record that is not committed.
+	next int
+	// hasFailed means that a plan has not ended. The records before failedEnd need the task's own
+	// transaction, which finds the cause.
+	hasFailed bool
+	failedEnd int
 }
 
-// run commits slices, and returns the first that has failed. The offsets then say which records to
-// pass over. Without an error, one connection can write the rest.
-func (p *parallel) run(ctx context.Context, list []*slice) (failed *slice, err error) {
-	var running sync.WaitGroup
-	for _, s := range list {
-		running.Go(func() { s.run(ctx) })
-	}
-	running.Wait()
-	for _, s := range list {
-		s.teach(p.changes.pending)
-	}
-	for i, s := range list {
-		if s.err != nil {
-			return s, p.resume(ctx, list[:i], s)
+// commitRuns commits the pending changes from a position on, until a plan fails or one transaction
+// suits the rest better. After an error, it is unknown whether the last run has committed.
+func (p *parallel) commitRuns(ctx context.Context, work *pendingBatch, from int) (progress, error) {
+	done := progress{next: from}
+	for done.next < work.End && !done.hasFailed {
+		plan := p.planner.Plan(&work.Batch, done.next, time.Now())
+		if len(plan.Runs) == 0 {
+			break
 		}
-		for _, table := range s.missedDeletes {
+		if err := p.writer.look(ctx); err != nil { // once, and not in each run
+			p.planner.Fail(plan, time.Now())
+			break // the task's own transaction meets a lasting error again
+		}
+		var err error
+		if done, err = p.commitPlan(ctx, work, plan); err != nil {
+			return done, err
+		}
+	}
+	return done, nil
+}
+
+func (p *parallel) commitPlan(ctx context.Context, work *pendingBatch, plan schedule.Plan) (progress, error) {
+	databases, err := p.connections.acquire(ctx, plan.Width)
+	if err != nil {
+		p.fewer(err.Error())
+	}
+	window, began := schedule.NewWindow(plan.Runs, len(databases)), time.Now()
+	appliers := p.newAppliers(work, plan.Runs, databases)
+	p.execute(ctx, window, appliers)
+	p.connections.release(len(databases))
+	p.noteCommits(work, appliers[:window.Committed()])
+	if window.Committed() == len(appliers) {
+		p.planner.Observe(plan, window.Effort(), time.Since(began), time.Now())
+		return progress{next: plan.End()}, nil
+	}
+	p.planner.Fail(plan, time.Now())
+	first := appliers[window.Committed()]
+	done := progress{next: first.run.From, hasFailed: true}
+	switch _, hasError := window.Failed(); {
+	case first.mayHaveCommitted():
+		p.offsets.unsure = true
+		return done, p.failure("cannot commit", first.err)
+	case ctx.Err() != nil:
+		return done, ctx.Err()
+	case !hasError:
+		p.fewer(errBlocked.Error())
+		p.clashes.note(work.tables, time.Now())
+		return done, nil
+	}
+	p.learnFrom(first)
+	done.failedEnd = first.run.To
+	return done, nil
+}
+
+// newAppliers returns an applier for each run. Each expects the offsets of the run before it, so it
+// cannot commit if the server has lost that one in a failover.
+func (p *parallel) newAppliers(work *pendingBatch, runs []schedule.Run, databases []sqldb.Database) []*applier {
+	appliers, known := make([]*applier, len(runs)), p.offsets.known
+	for i, run := range runs {
+		offsets := &offsetTable{known: maps.Clone(known), next: p.offsetsAfter(run)}
+		if i == 0 {
+			maps.Copy(offsets.next, work.alsoStores)
+		}
+		known = maps.Clone(known)
+		maps.Copy(known, offsets.next)
+		appliers[i] = newApplier(databases[i%len(databases)], work, run, *p.writer, offsets)
+	}
+	return appliers
+}
+
+// offsetsAfter returns the next offset of each partition in which a run has uncommitted records.
+func (p *parallel) offsetsAfter(run schedule.Run) map[connectors.TopicPartition]int64 {
+	records, out := p.changes.batch[run.From:run.To], map[connectors.TopicPartition]int64{}
+	for i := range records {
+		tp := partitionOf(&records[i])
+		isLast := i == len(records)-1 || partitionOf(&records[i+1]) != tp
+		if isLast && records[i].Offset >= p.offsets.behind[tp] {
+			out[tp] = max(out[tp], records[i].Offset+1)
+		}
+	}
+	return out
+}
+
+// execute runs a window's commands until it is over. Then no goroutine and no transaction is left.
+func (p *parallel) execute(ctx context.Context, window *schedule.Window, appliers []*applier) {
+	type result struct {
+		run int
+		ok  bool
+	}
+	results := make(chan result)
+	for !window.IsOver() {
+		for _, c := range window.Next(time.Now()) {
+			go func() { results <- result{c.Run, appliers[c.Run].execute(ctx, c)} }()
+		}
+		var expired <-chan time.Time
+		if deadline, ok := window.Deadline(); ok {
+			expired = time.After(time.Until(deadline))
+		}
+		select {
+		case r := <-results:
+			window.Finish(r.run, r.ok, time.Now())
+			p.moved()
+		case <-expired:
+		}
+	}
+}
+
+// noteCommits takes over the results of committed runs. If the batch is put again, the sink skips their records.
+func (p *parallel) noteCommits(work *pendingBatch, committed []*applier) {
+	for _, a := range committed {
+		maps.Copy(p.offsets.known, a.offsets.next)
+		maps.Copy(p.offsets.behind, p.offsetsAfter(a.run))
+		for table, own := range a.tables {
+			work.tables[table].t.Guesses = own.Guesses
+		}
+		for _, table := range a.missedDeletes {
 			p.writer.missedDelete(table)
 		}
 	}
-	p.write = sqldb.Guess{}
-	return nil, nil
+	if len(committed) > 0 {
+		p.changes.counts.report(p.tc)
+	}
 }
 
-// connections returns at most n connections, with the task's own first.
-func (p *parallel) connections(ctx context.Context, n int) []sqldb.Database {
-	for len(p.further) < n-1 && p.connect.Due() {
-		db, err := p.connectFurther(ctx)
-		if err != nil {
-			p.connect.Wrong()
-			p.fewer("cannot connect: " + err.Error())
-			break
-		}
-		p.further = append(p.further, db)
+// learnFrom keeps the next plan from failing in the same way as a run.
+func (p *parallel) learnFrom(failed *applier) {
+	if p.db.Clash(failed.err) || p.db.Judge(failed.err) == sqldb.GaveWay {
+		p.clashes.note(failed.suspects, time.Now())
 	}
-	return append([]sqldb.Database{p.db}, p.further[:min(n-1, len(p.further))]...)
+	if failed.tx == nil {
+		_ = p.connections.closeAll()
+	}
+	if p.db.Judge(failed.err) == sqldb.Refused { // the error may quote a value
+		p.fewer(errRefusedRows.Error())
+	} else {
+		p.fewer(failed.err.Error())
+	}
 }
 
-func (p *parallel) connectFurther(ctx context.Context) (sqldb.Database, error) {
-	ctx, cancel := context.WithTimeout(ctx, connectWithin)
-	defer cancel()
-	db, err := p.connector.Connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if p.onStream {
-		plain := db
-		if db, err = plain.ForStream(ctx); err != nil {
-			db = plain
+// observeMerged tells the planner how long the task's own transaction has needed for some tables.
+func (p *parallel) observeMerged(tables []*pending, began time.Time) {
+	writes := 0
+	for _, table := range tables {
+		if table.replaced {
+			writes += len(table.last)
+		} else {
+			writes += len(table.changes)
 		}
 	}
-	if err = cmp.Or(err, ctx.Err()); err != nil {
-		_ = db.Close()
-		return nil, err
-	}
-	return db, nil
+	p.planner.ObserveMerged(writes, time.Since(began), time.Now())
 }
 
 // fewer logs a reason for not using all connections, unless it was the last one too.
@@ -157,102 +231,5 @@ func (p *parallel) fewer(why string) {
 	if p.reported != why {
 		p.reported = why
 		p.tc.Logger.Info("writing with fewer connections than "+ConnectionsMax+" allows", "reason", why)
-	}
-}
-
-// resume notes the slices that have committed. If the batch is put again, their records are passed over.
-func (p *parallel) resume(ctx context.Context, committed []*slice, failed *slice) error {
-	p.write.Wrong()
-	if !failed.begun {
-		_ = p.close() // the next batch takes as many as it can get
-	}
-	for _, s := range committed {
-		maps.Copy(p.offsets.known, s.offsets.next)
-		maps.Copy(p.offsets.behind, s.offsets.next)
-	}
-	if failed.committing && p.db.Judge(failed.err) != sqldb.GaveWay {
-		p.offsets.unsure = true
-		return p.failure("cannot commit", failed.err)
-	}
-	if ctx.Err() == nil {
-		p.fewer(failed.err.Error())
-	}
-	return ctx.Err()
-}
-
-// run writes and commits the slice, or leaves the reason in err.
-func (s *slice) run(ctx context.Context) {
-	defer close(s.done)
-	defer func() {
-		if v := recover(); v != nil { // here a panic would end the node; the task's own goroutine meets it again
-			s.err = fmt.Errorf("panic: %v", v)
-		}
-	}()
-	s.err = s.transact(ctx)
-}
-
-func (s *slice) transact(ctx context.Context) error {
-	began := time.Now()
-	tx, err := s.db.BeginSlice(ctx)
-	if err != nil {
-		return s.failure("begin", err)
-	}
-	defer tx.Rollback()
-	s.begun = true
-	if err := s.writeAll(ctx, tx, s.early); err != nil {
-		return err
-	}
-	if err := s.turn(slicePatience + time.Duration(s.place+1)*time.Since(began)); err != nil {
-		return err
-	}
-	if err := s.writeAll(ctx, tx, s.late); err != nil {
-		return err
-	}
-	if err := s.offsets.store(ctx, tx); err != nil {
-		return err
-	}
-	s.committing = true
-	return tx.Commit(ctx)
-}
-
-func (s *slice) writeAll(ctx context.Context, tx sqldb.Transaction, tables []*pending) error {
-	pipeliner, pipelines := tx.(sqldb.Pipeliner)
-	var small []sqldb.TableChanges
-	for _, p := range tables {
-		if pipelines && s.onStream && pipeliner.Pipelines(p.t, p.changes) {
-			small = append(small, p.forPipeline())
-		} else if guilty, err := s.writer.write(ctx, tx, p); err != nil || len(guilty) > 0 {
-			return cmp.Or(err, errRefusedRows)
-		}
-	}
-	if len(small) == 0 {
-		return nil
-	}
-	if complete, err := pipeliner.SendPipeline(ctx, small); !complete {
-		return cmp.Or(err, errRefusedRows)
-	}
-	for _, one := range small {
-		if one.MissedDelete {
-			s.missDelete(one.Table.Name)
-		}
-	}
-	return nil
-}
-
-func (s *slice) missDelete(table string) { s.missedDeletes = append(s.missedDeletes, table) }
-
-// turn waits until the slice before this one has committed.
-func (s *slice) turn(patience time.Duration) error {
-	if s.before == nil {
-		return nil
-	}
-	select {
-	case <-s.before.done:
-		if s.before.err != nil {
-			return errBehindFailed
-		}
-		return nil
-	case <-time.After(patience):
-		return errNoTurn
 	}
 }

@@ -221,11 +221,11 @@ type hookedTransaction struct {
 	committed func() error
 }
 
-func (h hooked) BeginSlice(ctx context.Context) (sqldb.Transaction, error) {
+func (h hooked) BeginConcurrent(ctx context.Context) (sqldb.Transaction, error) {
 	if h.begins != nil {
 		h.begins()
 	}
-	tx, err := h.Database.BeginSlice(ctx)
+	tx, err := h.Database.BeginConcurrent(ctx)
 	if h.committed == nil {
 		return tx, err
 	}
@@ -316,8 +316,8 @@ type tellingTransaction struct {
 	written chan struct{}
 }
 
-func (d telling) BeginSlice(ctx context.Context) (sqldb.Transaction, error) {
-	tx, err := d.Database.BeginSlice(ctx)
+func (d telling) BeginConcurrent(ctx context.Context) (sqldb.Transaction, error) {
+	tx, err := d.Database.BeginConcurrent(ctx)
 	return tellingTransaction{tx, d.written}, err
 }
 

@@ -90,7 +90,7 @@ func (t *task) deleteOffsets(
 
 // commitOffsets runs statements on the offsets table in a transaction of their own.
 func (t *task) commitOffsets(ctx context.Context, write func(sqldb.Transaction) error) error {
-	tx, err := t.db.BeginSlice(ctx)
+	tx, err := t.db.BeginConcurrent(ctx)
 	if err != nil {
 		return t.failure("begin", err)
 	}
@@ -115,6 +115,15 @@ func (s *stream) requireHelped() {
 	for _, block := range s.helped {
 		s.offsets.known[block], s.offsets.next[block] = blockWritten, blockWritten
 	}
+}
+
+// helpedOffsets returns the offsets that requireHelped stores.
+func (s *stream) helpedOffsets() map[connectors.TopicPartition]int64 {
+	offsets := map[connectors.TopicPartition]int64{}
+	for _, block := range s.helped {
+		offsets[block] = blockWritten
+	}
+	return offsets
 }
 
 func (s *stream) forgetHelped() {
@@ -148,7 +157,7 @@ func (t *task) WriteBlock(
 	if next, epoch, err := s.db.Claim(ctx, claim); err != nil || epoch > 0 || next == blockWritten {
 		return false, t.failed("claim a block", err)
 	}
-	tx, err := s.db.BeginSlice(ctx)
+	tx, err := s.db.BeginConcurrent(ctx)
 	if err != nil {
 		return false, t.failure("begin", err)
 	}

@@ -87,12 +87,12 @@ func ownKeys() []configdef.Key {
 			DependsOn: []string{SSLCert}, Doc: "PEM file with the private key of connection.ssl.cert.",
 		},
 		{
-			Name: ConnectionsMax, Type: configdef.Int, Default: "1", HasMin: true, Min: 1, HasMax: true, Max: 16,
+			Name: ConnectionsMax, Type: configdef.Int, Default: "1", HasMin: true, Min: 1, HasMax: true,
+			Max:        connectionsLimit,
 			Importance: configdef.Medium, Group: "Connection",
-			Doc: "Largest number of connections with which a task writes a backlog at the same time. Their transactions " +
-				"commit in the order of the records, exactly once. It needs insert.mode=upsert, and applies to tables " +
-				"without triggers, foreign keys and a second unique index. On a stream topic the default is 4, and each " +
-				"transaction ends where one of the source ends.",
+			Doc: "Largest number of connections with which a task writes a backlog. It uses only as many as make the " +
+				"target faster. Their transactions commit in the order of the records, exactly once. It needs " +
+				"insert.mode=upsert. The default is 4 on a stream topic, and 16 in a pipeline that this release has created.",
 		},
 		{
 			Name: TableFormat, Type: configdef.String, Default: "${table}", Importance: configdef.Medium, Group: "Table", Example: "${database}_${table}",

@@ -31,7 +31,7 @@ type stream struct {
 	follower *follow.Follower
 	parallel *parallel
 	// seams are the argument of AllowCommits, until the batch is written.
-	seams []int64
+	seams commitPoints
 	// helped are the blocks that helpers have written, and that the next commit passes over.
 	helped []connectors.TopicPartition
 }
@@ -42,8 +42,8 @@ func newStream(ctx context.Context, t *topicSink) (*stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	t.db, t.parallel.onStream = db, true
-	_ = t.parallel.close()
+	t.db = db
+	t.parallel.useForStream()
 	store := &copyStore{session: t.session}
 	tx := &streamTx{
 		session: t.session, schema: t.schema, counts: t.counts, offsets: t.offsets, copies: store,
@@ -69,8 +69,8 @@ func newStream(ctx context.Context, t *topicSink) (*stream, error) {
 	cascades := &cascader{session: t.session, schema: t.schema, txn: tx, copies: store, follower: follower}
 	cascades.saveWhere = target.saveWhere
 	w := &streamWriter{
-		session: t.session, schema: t.schema, changes: t.changes, writer: t.writer, txn: tx, copies: store,
-		cascades: cascades,
+		session: t.session, schema: t.schema, changes: t.changes, writer: t.writer, txn: tx,
+		cascades: cascades, differ: store.differ,
 	}
 	reader := &streamReader{
 		session: t.session, schema: t.schema, changes: t.changes, names: t.names, replacer: t.replacer,
@@ -98,9 +98,6 @@ func (s *stream) writeBatch(ctx context.Context, commit bool) error {
 		if err == nil {
 			err = s.writeRecords(ctx, commit)
 		}
-		if err == nil && commit {
-			err = s.txn.commit(ctx)
-		}
 		if err == nil {
 			if s.txn.staged = !commit; commit {
 				s.forgetHelped()
@@ -116,8 +113,11 @@ func (s *stream) writeBatch(ctx context.Context, commit bool) error {
 	}
 }
 
-// writeRecords writes the batch in the transaction. If a commit follows, it may commit by itself instead.
+// writeRecords writes the batch in the transaction, and commits if asked to.
 func (s *stream) writeRecords(ctx context.Context, commit bool) error {
+	if commit && s.mayCommitInParts() {
+		return s.commitInParts(ctx)
+	}
 	s.requireHelped()
 	if err := s.reader.takeBatch(ctx); err != nil {
 		return err
@@ -126,15 +126,25 @@ func (s *stream) writeRecords(ctx context.Context, commit bool) error {
 	if err != nil {
 		return err
 	}
-	if commit {
-		if done, err := s.commitSmall(ctx, all); done || err != nil {
-			return err
-		}
-		if done, err := s.commitSlices(ctx, all); done || err != nil {
-			return err
+	if !commit {
+		return s.reader.output.writePrepared(ctx, all)
+	}
+	return s.commitMerged(ctx, all)
+}
+
+// commitMerged commits the pending tables in the task's own transaction, with one write for each key.
+func (s *stream) commitMerged(ctx context.Context, tables []*pending) error {
+	began := time.Now()
+	done, err := s.commitSmall(ctx, tables)
+	if !done && err == nil {
+		if err = s.reader.output.writePrepared(ctx, tables); err == nil {
+			err = s.txn.commit(ctx)
 		}
 	}
-	return s.reader.output.writePrepared(ctx, all)
+	if err == nil {
+		s.parallel.observeMerged(tables, began)
+	}
+	return err
 }
 
 // finishBatch notes that the batch has been committed without streamTx.

@@ -29,7 +29,16 @@ type streamReader struct {
 	editor   *tableEditor
 	follower *follow.Follower
 	routes   map[routeID]*route
+	// stopsAtOrder is the argument of the running takeRange. counted is the position before which the
+	// counters have the batch's records.
+	stopsAtOrder bool
+	counted      int
 }
+
+// orderError reports a record that needs the earlier ones in its transaction, as a cascade does.
+type orderError struct{ position int }
+
+func (orderError) Error() string { return "the record depends on the order of the batch" }
 
 type routeID struct {
 	table *record.Table
@@ -58,28 +67,53 @@ const routesMax = 50_000
 // takeBatch turns the batch into pending changes. It writes a change early only if a later
 // record depends on it.
 func (s *streamReader) takeBatch(ctx context.Context) error {
+	s.counted = 0
+	return s.takeRange(ctx, 0, len(s.changes.batch), false)
+}
+
+// takeRange is takeBatch for the records from a position until before another one. With stopsAtOrder
+// it writes nothing, and returns an orderError instead.
+func (s *streamReader) takeRange(ctx context.Context, from, to int, stopsAtOrder bool) error {
 	s.changes.forget()
-	batch := s.changes.batch
+	s.stopsAtOrder = stopsAtOrder
+	batch, counts := s.changes.batch, s.txn.counts
 	committed := func(r *record.Record) bool { return r.Offset < s.offsets.behind[partitionOf(r)] }
-	for i := range batch {
+	for i := from; i < to; i++ {
 		r := &batch[i]
-		if last := i == len(batch)-1; (last || partitionOf(&batch[i+1]) != partitionOf(r)) && !committed(r) {
+		if last := i == to-1; (last || partitionOf(&batch[i+1]) != partitionOf(r)) && !committed(r) {
 			s.offsets.next[partitionOf(r)] = max(s.offsets.next[partitionOf(r)], r.Offset+1)
 		}
 	}
-	for i := range batch {
+	for i := from; i < to; i++ {
 		if len(s.offsets.behind) > 0 && committed(&batch[i]) {
 			continue
 		}
+		valuesLeft, uncommitted := counts.valuesLeft, counts.uncommitted
 		err := s.takeRecord(ctx, &batch[i], i)
+		if i < s.counted {
+			counts.valuesLeft, counts.uncommitted = valuesLeft, uncommitted
+		}
+		s.counted = max(s.counted, i+1)
 		if s.txn.interrupted && err == nil {
 			err = errWriteAgain
 		}
-		if s.txn.interrupted = false; err != nil {
+		s.txn.interrupted = false
+		if stopsAtOrder && (errors.Is(err, orderError{}) || err == nil && len(s.cascades.queue) > 0) {
+			return orderError{i}
+		}
+		if err != nil {
 			return s.blameRecord(i, err)
 		}
 	}
 	return nil
+}
+
+// drain writes the pending changes before a record that depends on them.
+func (s *streamReader) drain(ctx context.Context) error {
+	if s.stopsAtOrder {
+		return orderError{}
+	}
+	return s.output.drain(ctx)
 }
 
 // blameRecord attributes an error of takeRecord, unless it belongs to an earlier record.
@@ -106,7 +140,7 @@ func (s *streamReader) takeRecord(ctx context.Context, r *record.Record, index i
 		return err
 	}
 	if s.cascades.affected[way.copy] {
-		if err := s.output.drain(ctx); err != nil {
+		if err := s.drain(ctx); err != nil {
 			return err
 		}
 	}
@@ -314,7 +348,7 @@ func (s *streamReader) moveRow(ctx context.Context, p *pending, c *record.Change
 	if err := errors.Join(errOld, errNow, err); err != nil {
 		return err
 	}
-	if err := s.output.drain(ctx); err != nil {
+	if err := s.drain(ctx); err != nil {
 		return err
 	}
 	table, columns := s.dialect.Quote(p.t.Name), sqldb.ColumnsOf(fitted.Fields)
@@ -349,7 +383,7 @@ func (s *streamReader) truncateCopy(ctx context.Context, r *record.Record, c *re
 		return fmt.Errorf("table %s.%s was truncated at the source: set %s=true in the sink, and skipped.operations=t "+
 			"in the source", c.Table.Database, c.Table.Name, TruncateEnabled)
 	}
-	if err := s.output.drain(ctx); err != nil {
+	if err := s.drain(ctx); err != nil {
 		return err
 	}
 	if err := s.follower.CheckOwner(ctx, name); err != nil {

@@ -2,6 +2,7 @@ package sqlsink
 
 import (
 	"context"
+	"slices"
 
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
@@ -34,4 +35,14 @@ func (s *stream) commitSmall(ctx context.Context, tables []*pending) (bool, erro
 	s.reader.output.noteMissedDeletes(batch.Tables)
 	s.finishBatch()
 	return true, nil
+}
+
+// isIndependent reports whether the pending changes are all that the next commit needs, and each of
+// them affects only the row with its key.
+func (s *stream) isIndependent(tables []*pending) bool {
+	needsOrder := func(p *pending) bool {
+		return p.keyless || p.versions || len(p.t.Key) == 0 || p.t.Columns[0].Astray || p.hasHazards()
+	}
+	return s.mode == sqldb.DoUpsert && s.txn.tx == nil && len(s.cascades.queue) == 0 && len(s.copies.saved) == 0 &&
+		s.txn.counts.uncommitted == replaced{} && len(tables) > 0 && !slices.ContainsFunc(tables, needsOrder)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
@@ -18,8 +19,9 @@ type streamWriter struct {
 	changes  *changeSet
 	writer   *writer
 	txn      *streamTx
-	copies   *copyStore
 	cascades *cascader
+	// differ reports a copy as wrong. why completes "… because".
+	differ func(c *follow.State, why string)
 }
 
 // drain writes the pending changes, and then runs their cascades.
@@ -154,20 +156,22 @@ func (s *streamWriter) writeTables(ctx context.Context, list []*pending) error {
 	return nil
 }
 
-// writeTable writes the changes of one table. Its error blames records, or blocks the table.
-func (s *streamWriter) writeTable(ctx context.Context, p *pending) error {
-	var guilty []error
-	var err error
+// writeChanges writes the changes of one table, and returns the blame for the records that the server refuses.
+func (s *streamWriter) writeChanges(ctx context.Context, p *pending) (guilty []error, err error) {
 	switch {
 	case p.keyless:
-		guilty, err = s.writeKeyless(ctx, p)
+		return s.writeKeyless(ctx, p)
 	case p.versions:
-		guilty, err = s.writeVersions(ctx, p)
+		return s.writeVersions(ctx, p)
 	case p.t.Columns[0].Astray && s.mode != sqldb.DoInsert:
-		guilty, err = s.writeInOrder(ctx, p, p.changes)
-	default:
-		guilty, err = s.writer.write(ctx, s.txn.tx, p)
+		return s.writeInOrder(ctx, p, p.changes)
 	}
+	return s.writer.write(ctx, s.txn.tx, p)
+}
+
+// writeTable writes the changes of one table. Its error blames records, or blocks the table.
+func (s *streamWriter) writeTable(ctx context.Context, p *pending) error {
+	guilty, err := s.writeChanges(ctx, p)
 	s.moved()
 	if clash := s.firstClash(guilty); err == nil && clash != nil {
 		fix := "reload the table. If the source does not have that constraint or index, drop it instead"
@@ -262,7 +266,7 @@ func (s *streamWriter) evict(ctx context.Context, p *pending, c sqldb.Change) er
 func (s *streamWriter) missRows(p *pending) {
 	for _, c := range p.copies {
 		if !c.Loading() || p.keyless {
-			s.copies.differ(c, "it lacks a row that the source has changed or deleted")
+			s.differ(c, "it lacks a row that the source has changed or deleted")
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 		session: s, schema: schema, counts: schema.counts, changes: changes, replacer: newReplacer(schema),
 		names: names, offsets: offsets, writer: newWriter(schema), marker: marks,
 	}
-	t.topics.parallel = &parallel{session: s, changes: changes, offsets: offsets, writer: t.topics.writer}
+	t.topics.parallel = newParallel(changes, offsets, t.topics.writer)
 	t.events = &topicEvents{
 		session: s, schema: schema, changes: changes, names: names, offsets: offsets, marker: marks,
 	}
@@ -123,7 +123,7 @@ func (t *task) Flush(ctx context.Context) error {
 }
 
 // AllowCommits lists the offsets of the messages after which the next Flush may also commit.
-func (t *task) AllowCommits(after []int64) {
+func (t *task) AllowCommits(after map[connectors.TopicPartition][]int64) {
 	if t.stream != nil {
 		t.stream.seams = after
 	}
@@ -197,5 +197,5 @@ func (t *task) Close() error {
 	if t.stream != nil {
 		t.stream.txn.rollback()
 	}
-	return errors.Join(t.db.Close(), t.topics.parallel.close())
+	return errors.Join(t.db.Close(), t.topics.parallel.connections.closeAll())
 }

@@ -113,7 +113,7 @@ func (t *topicEvents) begin(ctx context.Context, slow bool) (tx sqldb.Transactio
 			return nil, nil, err
 		}
 	}
-	tx, err = db.BeginSlice(ctx)
+	tx, err = db.BeginConcurrent(ctx)
 	end = func() {
 		if tx != nil {
 			tx.Rollback()

@@ -159,6 +159,7 @@ func (t *topicSink) truncated(ctx context.Context, c *record.ChangeEvent, name s
 		t.changes.order = append(t.changes.order, name)
 	}
 	p.last, p.changes, p.emptied, p.deletes, p.index = map[string]int{}, nil, true, true, index
+	p.previous = nil
 	t.changes.did = deed{changes: true, from: p.t}
 	return nil
 }

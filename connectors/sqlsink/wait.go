@@ -40,7 +40,7 @@ func (t *topicSink) waiting(err error) []*connectors.RecordError {
 // skips reports whether a record is committed already, or behind one that waits.
 func (t *topicSink) skips(r *record.Record, tp connectors.TopicPartition) bool {
 	if r.Offset < t.offsets.behind[tp] {
-		return true // committed by a slice, beside a waiting record, or by a commit whose answer was lost
+		return true // committed by a run, beside a waiting record, or by a commit whose answer was lost
 	}
 	limit, waits := t.limits[tp]
 	return waits && r.Offset >= limit
@@ -51,7 +51,7 @@ func (t *topicSink) flushWaiting(ctx context.Context, err error) error {
 	if len(t.waiting(err)) == 0 {
 		return err
 	}
-	batch, valuesLeft, behind := t.changes.batch, t.counts.valuesLeft, maps.Clone(t.offsets.behind)
+	batch, valuesLeft := t.changes.batch, t.counts.valuesLeft
 	defer func() { t.limits = nil }()
 	// Writing each record by itself is slow, so inOrder is the last resort.
 	for inOrder := false; ; {
@@ -67,7 +67,6 @@ func (t *topicSink) flushWaiting(ctx context.Context, err error) error {
 		case err != nil:
 			return err
 		case t.limits == nil:
-			t.offsets.behind = behind // the batch does not come again
 			return nil
 		default:
 			maps.Copy(t.offsets.behind, t.offsets.next)

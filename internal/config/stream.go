@@ -73,6 +73,10 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 					"table's first event, and takes the first reload as the table's load.",
 			},
 			{
+				Name: connectors.StreamParallelKey, Type: configdef.Boolean, Default: "false",
+				Doc: "Pipelines set this key for a new SQL target, which raises its default of connections.max to 16.",
+			},
+			{
 				Name: StreamDestination, Type: configdef.String, Default: "",
 				Doc: "Pipelines change this key when a target of events gets another address. With stream.late, the " +
 					"sink takes each table's next reload as the load of that address.",

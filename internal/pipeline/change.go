@@ -109,6 +109,7 @@ func (s *Service) prepare(ctx context.Context, spec api.PipelineSpec) (*change, 
 // carry events stay.
 func (s *Service) renew(ctx context.Context, c *change) {
 	l := newLayout(s.cluster.TopicPrefix(), c.old.ID)
+	l.narrow = layoutOf(c.old, l.topicPrefix).narrow
 	c.stored, c.loads = nil, nil
 	unread := c.carryEvents(ctx, l)
 	if c.action == api.PlanCreate {

@@ -130,6 +130,9 @@ func (x *expansion) addTarget(t target, streams []string) {
 	if t.loads() && (x.late[t.Name] || t.endpoint.Target.Events) {
 		c[config.StreamLate] = "true"
 	}
+	if t.endpoint.Target.Transactions && !x.narrow[t.Name] {
+		c[connectors.StreamParallelKey] = "true"
+	}
 	if destination := x.events[t.Name].destination; destination != "" {
 		c[config.StreamDestination] = destination
 	}

@@ -40,6 +40,8 @@ type layout struct {
 	late     map[string]bool
 	// continued has the sources that exist already.
 	continued map[string]bool
+	// narrow has the targets that keep an earlier release's default for their number of connections.
+	narrow map[string]bool
 }
 
 // eventLayout is the part of a layout for one target of events, whose sink outlasts all changes.
@@ -59,7 +61,7 @@ func newLayout(topicPrefix, formerID string) *layout {
 		topicPrefix: topicPrefix, id: newID(formerID), ids: map[string]string{}, insideMax: stepsMax,
 		secret: cryptorand.Text(), requests: map[string][]connectors.ReloadRequest{}, late: map[string]bool{},
 		stepIDs: map[string]string{}, events: map[string]eventLayout{}, continued: map[string]bool{},
-		stepNames: map[string][]string{},
+		stepNames: map[string][]string{}, narrow: map[string]bool{},
 	}
 }
 
@@ -91,6 +93,7 @@ func layoutOf(p *Pipeline, topicPrefix string) *layout {
 			l.requests[m.Part], l.parks = requests, l.parks || m.Config[config.ParkSecret] != ""
 		case api.RoleTarget:
 			l.ids[m.Part], l.late[m.Part] = id, m.Config[config.StreamLate] != ""
+			l.narrow[m.Part] = m.Config[connectors.StreamParallelKey] == ""
 			label := strings.TrimSuffix(strings.TrimPrefix(m.Name, p.Spec.Name+"."), "."+id)
 			l.events[m.Part] = eventLayout{label: label, destination: m.Config[config.StreamDestination]}
 		}
@@ -126,6 +129,7 @@ func (l *layout) inherit(part string, from *layout, former string) {
 	l.stepNames[part] = from.stepNames[former]
 	l.events[part], l.late[part] = from.events[former], from.late[former]
 	l.requests[part], l.continued[part] = from.requests[former], from.continued[former]
+	l.narrow[part] = from.narrow[former]
 }
 
 // request adds a request for a source, and gives it its ID. A source that exists may have served

@@ -293,10 +293,10 @@ func (l *loop) passed(msgs []kafka.Fetched) {
 	})
 }
 
-// slicer is a sink that can commit a stream's batch in several transactions.
-type slicer interface {
+// partCommitter is a sink that can commit a stream's batch in several transactions.
+type partCommitter interface {
 	// AllowCommits lists the offsets of the messages after which the next Flush may also commit.
-	AllowCommits(after []int64)
+	AllowCommits(after map[connectors.TopicPartition][]int64)
 }
 
 // deliver writes the batch to the target. If ctx has ended meanwhile, another worker may own the task, so it does no
@@ -312,7 +312,7 @@ func (l *loop) deliver(ctx context.Context) error {
 		}
 	}
 	defer l.Live.Call(runner.WaitFlush)()
-	if s, ok := l.task.(slicer); ok {
+	if s, ok := l.task.(partCommitter); ok {
 		s.AllowCommits(l.commitPoints)
 	}
 	end := l.flush

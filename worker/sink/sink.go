@@ -254,7 +254,7 @@ type loop struct {
 	within bool
 	open   uncommitted
 	// commitPoints are the offsets of the messages that the sink gets, after which it may commit.
-	commitPoints []int64
+	commitPoints map[connectors.TopicPartition][]int64
 	// confirmed is the time of the last check of the target.
 	confirmed  time.Time
 	checkPacer backoff.Pacer

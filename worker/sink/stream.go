@@ -46,11 +46,9 @@ func (l *loop) passStream(ctx context.Context, msgs []kafka.Fetched, seams []sea
 	from := 0
 	passBatch := func(to int) error {
 		l.within = seams != nil && seams[to-1] != between
-		defer func() { l.commitPoints = l.commitPoints[:0] }()
-		for i := from; i < to && seams != nil; i++ {
-			if seams[i] == between && partitionOf(&msgs[i]) == partitionOf(&msgs[from]) {
-				l.commitPoints = append(l.commitPoints, msgs[i].Offset)
-			}
+		if _, ok := l.task.(partCommitter); ok {
+			l.commitPoints = commitPoints(msgs[from:to], seamsOf(seams, from, to-from))
+			defer func() { l.commitPoints = nil }()
 		}
 		return l.passRows(ctx, msgs[from:to], r, first+from)
 	}
@@ -87,6 +85,18 @@ func (l *loop) passStream(ctx context.Context, msgs []kafka.Fetched, seams []sea
 		from = i // the event's message counts as done with the next records
 	}
 	return passUntil(len(msgs))
+}
+
+// commitPoints returns the offsets of the messages that end a transaction of the source. Without seams, all do.
+func commitPoints(msgs []kafka.Fetched, seams []seam) map[connectors.TopicPartition][]int64 {
+	points := map[connectors.TopicPartition][]int64{}
+	for i := range msgs {
+		if seams == nil || seams[i] == between {
+			tp := connectors.TopicPartition(partitionOf(&msgs[i]))
+			points[tp] = append(points[tp], msgs[i].Offset)
+		}
+	}
+	return points
 }
 
 // rewind continues at the last commit of the target. That can be a table event within the discarded transaction.

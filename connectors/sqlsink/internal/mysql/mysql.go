@@ -725,8 +725,9 @@ func matches(keys []sqldb.Field) string {
 	return strings.Join(parts, " AND ")
 }
 
-// BeginSlice implements sqldb.Database. With REPEATABLE READ, slices would lock the gaps that the others insert into.
-func (m *mysqlDatabase) BeginSlice(ctx context.Context) (sqldb.Transaction, error) {
+// BeginConcurrent implements sqldb.Database. With REPEATABLE READ, transactions would lock the gaps
+// that the others insert into.
+func (m *mysqlDatabase) BeginConcurrent(ctx context.Context) (sqldb.Transaction, error) {
 	tx, err := m.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
 	if err != nil {
 		return nil, err

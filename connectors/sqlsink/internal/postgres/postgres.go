@@ -466,5 +466,7 @@ func (p *pgDatabase) Explain(err error) error {
 	return err
 }
 
-// BeginSlice implements sqldb.Database.
-func (p *pgDatabase) BeginSlice(ctx context.Context) (sqldb.Transaction, error) { return p.Begin(ctx) }
+// BeginConcurrent implements sqldb.Database.
+func (p *pgDatabase) BeginConcurrent(ctx context.Context) (sqldb.Transaction, error) {
+	return p.Begin(ctx)
+}

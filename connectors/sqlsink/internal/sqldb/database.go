@@ -40,8 +40,10 @@ type Database interface {
 	// as they are then. An offset that was stored under an epoch below void counts no more: -1.
 	Claim(ctx context.Context, o Claim) (next int64, epoch uint64, err error)
 	Begin(ctx context.Context) (Transaction, error)
-	// BeginSlice begins a transaction that runs beside others of the task, and sees their commits.
-	BeginSlice(ctx context.Context) (Transaction, error)
+	// BeginConcurrent begins a transaction that runs beside others of the task, and sees their commits.
+	BeginConcurrent(ctx context.Context) (Transaction, error)
+	// FreeConnections returns the number of further connections that the server would accept from the user.
+	FreeConnections(ctx context.Context) (int, error)
 	// ForStream returns the database that replaces this one for a stream. Its sessions skip foreign
 	// keys if they may, and wait for slow statements.
 	ForStream(ctx context.Context) (Database, error)

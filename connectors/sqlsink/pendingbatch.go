@@ -1,0 +1,105 @@
+package sqlsink
+
+import (
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/schedule"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
+)
+
+// pendingBatch has the pending changes of a batch, and their description for the scheduler. The
+// appliers only read it.
+type pendingBatch struct {
+	schedule.Batch
+	// tables are in the order of Batch.Tables.
+	tables   []*pending
+	onStream bool
+	// clashing names the tables whose rows must keep the source's order for a second unique index.
+	clashing map[string]bool
+	// alsoStores are offsets that the first commit must store besides those of its records.
+	alsoStores map[connectors.TopicPartition]int64
+}
+
+// describe returns the pending changes of the records before end.
+func (p *parallel) describe(tables []*pending, end int, canCut func(position int) bool) *pendingBatch {
+	work := &pendingBatch{
+		Batch: schedule.Batch{End: end, CanCut: canCut}, tables: tables, onStream: p.connections.onStream,
+		clashing: p.clashes.recent(time.Now()),
+	}
+	for _, table := range tables {
+		described := schedule.Table{Order: orderOf(table), Changes: make([]schedule.Change, len(table.changes))}
+		if work.clashing[table.t.Name] {
+			described.Order = schedule.InOrder
+		}
+		for i := range table.changes {
+			c := &table.changes[i]
+			described.Changes[i] = schedule.Change{Position: c.Index, Previous: schedule.NoChange, IsDelete: c.Row == nil}
+			if !table.keyless {
+				described.Changes[i].Previous = table.previous[i]
+			}
+		}
+		work.Tables = append(work.Tables, described)
+	}
+	return work
+}
+
+// orderOf says which changes of a table depend on each other. A second unique index does not count:
+// the log seldom has its old values, and the server refuses a wrong order.
+func orderOf(p *pending) schedule.Order {
+	switch {
+	case p.hasHazards():
+		return schedule.InOrder
+	case p.keyless && !p.deletes && len(p.previous) == 0:
+		return schedule.ByKey // it has only new rows
+	case p.keyless || len(p.t.Key) == 0:
+		return schedule.InOrder
+	case p.deletes && slices.ContainsFunc(p.changes[0].Shape.Keys, mayFold):
+		return schedule.DeletesFirst
+	}
+	return schedule.ByKey
+}
+
+// hasHazards reports whether the table has a trigger, or another reason why a change can affect other rows.
+func (p *pending) hasHazards() bool {
+	return slices.ContainsFunc(p.copies, func(c *follow.State) bool { return len(detailsOf(c).Hazards) > 0 })
+}
+
+// mayFold reports whether the server may take two different values of a key for one, as 'a' and 'A',
+// or 1.0 and 1.00.
+func mayFold(f sqldb.Field) bool {
+	isInteger := f.To.Kind == "whole" && !sqldb.IsDecimal(f.To.Type)
+	return !isInteger && f.From.Family != record.FamilyUUID
+}
+
+// clashMemory is how long the sink remembers that runs have collided in a table.
+const clashMemory = 30 * time.Second
+
+// clashes has the times of the last two collisions of each table with a second unique index. A single
+// one costs less than writing the table in order.
+type clashes map[string][2]time.Time
+
+// note records a collision in one of some tables.
+func (c clashes) note(suspects []*pending, now time.Time) {
+	for _, p := range suspects {
+		if p.t.Columns[0].Astray {
+			c[p.t.Name] = [2]time.Time{c[p.t.Name][1], now}
+		}
+	}
+}
+
+// recent returns the tables that have had two collisions lately, and forgets those without any.
+func (c clashes) recent(now time.Time) map[string]bool {
+	tables := map[string]bool{}
+	for name, at := range c {
+		if now.Sub(at[1]) > clashMemory {
+			delete(c, name)
+		} else if !at[0].IsZero() {
+			tables[name] = true
+		}
+	}
+	return tables
+}
