@@ -13,16 +13,64 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/schedule"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
-// patient keeps slices from giving up on a busy machine.
-func patient(t *testing.T) {
-	t.Helper()
-	was := slicePatience
-	slicePatience = time.Minute
-	t.Cleanup(func() { slicePatience = was })
+// runRecords is the size of a run in these tests.
+const runRecords = 500
+
+// fixedPlanner plans the same number of runs, whatever their benefit.
+type fixedPlanner struct {
+	width, runs int
+	failures    int
+}
+
+// useRuns gives a task so many connections and runs for each batch.
+func useRuns(k *task, width, runs int) *fixedPlanner {
+	planner := &fixedPlanner{width: width, runs: runs}
+	k.topics.parallel.planner = planner
+	return planner
+}
+
+func (p *fixedPlanner) MayUseRuns(records int, _ time.Time) bool { return records >= 2*runRecords }
+
+func (*fixedPlanner) IsFast(time.Time) bool { return false }
+
+func (p *fixedPlanner) Plan(b *schedule.Batch, from int, _ time.Time) schedule.Plan {
+	return schedule.Plan{Runs: b.Cut(from, b.End-from, p.runs), Width: p.width}
+}
+
+func (*fixedPlanner) Observe(schedule.Plan, schedule.Effort, time.Duration, time.Time) {}
+
+func (*fixedPlanner) ObserveMerged(int, time.Duration, time.Time) {}
+
+func (p *fixedPlanner) Fail(schedule.Plan, time.Time) { p.failures++ }
+
+// parallelSink returns a task that writes each large batch with so many connections.
+func (s server) parallelSink(t *testing.T, epoch uint64, width int, config ...string) *task {
+	k := s.sink(t, epoch, append(config, ConnectionsMax, fmt.Sprint(width))...)
+	useRuns(k, width, width)
+	return k
+}
+
+// wrapSecond replaces the task's second connection.
+func wrapSecond(t *testing.T, k *task, wrap func(sqldb.Database) sqldb.Database) {
+	c := k.topics.parallel.connections
+	all, err := c.acquire(t.Context(), 2)
+	defer c.release(len(all))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.further[0].Database = wrap(all[1])
+}
+
+func furtherConnections(k *task) int {
+	c := k.topics.parallel.connections
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.further)
 }
 
 func putAll(t *testing.T, k *task, records []record.Record) error {
@@ -40,9 +88,9 @@ func mustPutAll(t *testing.T, k *task, records []record.Record) {
 	}
 }
 
-// backlog returns records for so many slices. Each updates the row whose id is its offset.
+// backlog returns records for so many runs. Each updates the row whose id is its offset.
 func backlog(table *record.Table, first, count int, v string) (out []record.Record) {
-	for id := first; id < first+count*sliceLeast; id++ {
+	for id := first; id < first+count*runRecords; id++ {
 		out = append(out, record.Record{Topic: "t", Offset: int64(id), Value: ev(table, record.OpUpdate, int64(id), v)})
 	}
 	return out
@@ -59,14 +107,13 @@ const storedOffset = "SELECT next_offset FROM millrace_offsets"
 
 // I3: what each transaction commits is the source's state at the offset that it stores. A trigger on the offsets notes
 // what the server holds at that moment.
-func TestSlicesCommitStatesOfTheSource(t *testing.T) {
+func TestRunsCommitStatesOfTheSource(t *testing.T) {
 	const batches, connections = 2, 3
-	patient(t)
 	servers(t, func(t *testing.T, s server) {
 		s.exec(t, "CREATE TABLE states (next_offset bigint, n bigint, total bigint)")
 		source := newRandomSource()
-		// To delete many rows of a small table, MariaDB reads all, and meets the locks of the other slices.
-		k := s.sink(t, 1, ConnectionsMax, fmt.Sprint(connections), BatchSize, "1")
+		// To delete many rows of a small table, MariaDB reads all, and meets the locks of the other runs.
+		k := s.parallelSink(t, 1, connections, BatchSize, "1")
 		for _, table := range source.tables {
 			s.exec(t, "CREATE TABLE "+table.Name+" (id int PRIMARY KEY, a int, b int)")
 		}
@@ -80,7 +127,7 @@ func TestSlicesCommitStatesOfTheSource(t *testing.T) {
 			s.exec(t, trigger+note)
 		}
 		for range batches {
-			mustPutAll(t, k, source.next(connections*4*sliceLeast))
+			mustPutAll(t, k, source.next(connections*4*runRecords))
 		}
 		rows, err := s.db.QueryContext(t.Context(), "SELECT * FROM states")
 		if err != nil {
@@ -172,35 +219,33 @@ func (s *randomSource) count(id int64, v [2]int64, sign int64) record.Row {
 	return record.Row{record.Int(id % 10000), record.Int(v[0]), record.Int(v[1])}
 }
 
-// The slices before a refused row stay. They are not written again, whatever the worker puts next.
-func TestSliceWithRefusedRow(t *testing.T) {
-	patient(t)
+// The runs before a refused row stay. They are not written again, whatever the worker puts next.
+func TestRunWithRefusedRow(t *testing.T) {
 	servers(t, func(t *testing.T, s server) {
-		k, table := s.sink(t, 1, ConnectionsMax, "3"), simple()
+		k, table := s.parallelSink(t, 1, 3), simple()
 		records := backlog(table, 0, 3, "v")
-		const bad = sliceLeast + 7
+		const bad = runRecords + 7
 		records[bad].Value = ev(table, record.OpUpdate, bad, strings.Repeat("long", 10))
 		err := putAll(t, k, records)
 		if guilty := connectors.Blamed(err); len(guilty) != 1 || guilty[0].Index != bad {
 			t.Fatalf("%v, want the blame of record %d", err, bad)
 		}
-		s.shows(t, storedOffset, sliceLeast)
-		s.shows(t, "SELECT COUNT(*) FROM orders", sliceLeast)
+		s.shows(t, storedOffset, runRecords)
+		s.shows(t, "SELECT COUNT(*) FROM orders", runRecords)
 		s.exec(t, "UPDATE orders SET v='seen'")
 		mustPutAll(t, k, records[:10])
-		s.shows(t, storedOffset, sliceLeast)
-		k.topics.parallel.write = sqldb.Guess{}
+		s.shows(t, storedOffset, runRecords)
 		mustPutAll(t, k, slices.Delete(records, bad, bad+1))
-		s.shows(t, storedOffset, 3*sliceLeast)
-		s.shows(t, "SELECT COUNT(*) FROM orders WHERE v='seen'", sliceLeast)
-		s.shows(t, "SELECT COUNT(*) FROM orders WHERE v='v'", 2*sliceLeast-1)
+		s.shows(t, storedOffset, 3*runRecords)
+		s.shows(t, "SELECT COUNT(*) FROM orders WHERE v='seen'", runRecords)
+		s.shows(t, "SELECT COUNT(*) FROM orders WHERE v='v'", 2*runRecords-1)
 	})
 }
 
-// I1: an older owner commits no slice.
-func TestSlicesAreFenced(t *testing.T) {
+// I1: an older owner commits no run.
+func TestRunsAreFenced(t *testing.T) {
 	servers(t, func(t *testing.T, s server) {
-		old := s.sink(t, 1, ConnectionsMax, "2")
+		old := s.parallelSink(t, 1, 2)
 		s.sink(t, 2)
 		if err := putAll(t, old, backlog(simple(), 0, 2, "v")); !errors.Is(err, ErrFenced) {
 			t.Fatal(err)
@@ -209,7 +254,7 @@ func TestSlicesAreFenced(t *testing.T) {
 	})
 }
 
-// hooked runs functions before the transaction of a slice, and after its commit.
+// hooked runs functions before the transaction of a run, and after its commit.
 type hooked struct {
 	sqldb.Database
 	begins    func()
@@ -236,30 +281,28 @@ func (h hookedTransaction) Commit(ctx context.Context) error {
 	return errors.Join(h.Transaction.Commit(ctx), h.committed())
 }
 
-func TestSliceCommitWithoutAnswer(t *testing.T) {
-	patient(t)
+func TestRunCommitWithoutAnswer(t *testing.T) {
 	servers(t, func(t *testing.T, s server) {
-		k := s.sink(t, 1, ConnectionsMax, "3")
-		second := k.topics.parallel.connections(t.Context(), 3)[1]
+		k := s.parallelSink(t, 1, 3)
 		reset := func() error { return errors.New("connection reset") }
-		k.topics.parallel.further[0] = hooked{Database: second, committed: reset}
+		wrapSecond(t, k, func(db sqldb.Database) sqldb.Database { return hooked{Database: db, committed: reset} })
 		records := backlog(simple(), 0, 3, "v")
 		if err := putAll(t, k, records); !connectors.IsRetriable(err) {
 			t.Fatalf("%v, want an error that may pass", err)
 		}
-		s.shows(t, storedOffset, 2*sliceLeast)
+		s.shows(t, storedOffset, 2*runRecords)
 		s.exec(t, "UPDATE orders SET v='seen'")
+		useRuns(k, 1, 1)
 		mustPutAll(t, k, records)
-		s.shows(t, storedOffset, 3*sliceLeast)
-		s.shows(t, "SELECT COUNT(*) FROM orders WHERE v='v'", sliceLeast)
+		s.shows(t, storedOffset, 3*runRecords)
+		s.shows(t, "SELECT COUNT(*) FROM orders WHERE v='v'", runRecords)
 	})
 }
 
-// If the server loses a slice's commit, as in a failover, the next slice must not store an offset beyond it.
-func TestSliceLostByTheServer(t *testing.T) {
-	patient(t)
+// If the server loses a run's commit, as in a failover, the next run must not store an offset beyond it.
+func TestRunLostByTheServer(t *testing.T) {
 	servers(t, func(t *testing.T, s server) {
-		k := s.sink(t, 1, ConnectionsMax, "2")
+		k := s.parallelSink(t, 1, 2)
 		k.db = hooked{Database: k.db, committed: func() error {
 			_, err := s.db.ExecContext(t.Context(), "UPDATE millrace_offsets SET next_offset=-1")
 			return err
@@ -284,28 +327,27 @@ func spelled() (*record.Table, func(op record.Op, key, v string) *record.ChangeE
 	}
 }
 
-// The second slice waits for its turn with a lock that the first one needs. No server sees that deadlock.
-func TestSliceGivesWay(t *testing.T) {
+// The second run waits for its turn with a lock that the first one needs. No server sees that deadlock.
+func TestRunGivesWay(t *testing.T) {
 	servers(t, func(t *testing.T, s server) {
 		table, change := spelled()
-		k := s.sink(t, 1, ConnectionsMax, "2")
+		k := s.parallelSink(t, 1, 2)
 		records := backlog(table, 1, 2, "v")
 		records[0].Value = change(record.OpUpdate, "0.5", "first")
-		records[sliceLeast].Value = change(record.OpUpdate, "0.50", "last")
-		second := k.topics.parallel.connections(t.Context(), 2)[1]
+		records[runRecords].Value = change(record.OpUpdate, "0.50", "last")
 		written := make(chan struct{})
-		k.topics.parallel.further[0] = telling{second, written}
+		wrapSecond(t, k, func(db sqldb.Database) sqldb.Database { return telling{db, written} })
 		k.db = hooked{Database: k.db, begins: func() { <-written }}
 		mustPutAll(t, k, records)
-		if k.topics.parallel.reported != errNoTurn.Error() {
+		if k.topics.parallel.reported != errBlocked.Error() {
 			t.Errorf("the reason is %q", k.topics.parallel.reported)
 		}
 		s.shows(t, "SELECT v FROM orders WHERE id=0.5", "last")
-		s.shows(t, "SELECT COUNT(*) FROM orders", 2*sliceLeast-1)
+		s.shows(t, "SELECT COUNT(*) FROM orders", 2*runRecords-1)
 	})
 }
 
-// telling closes a channel after the one statement of its slice.
+// telling closes a channel after the one statement of its run.
 type telling struct {
 	sqldb.Database
 	written chan struct{}
@@ -329,26 +371,24 @@ func (d tellingTransaction) Apply(
 }
 
 // A key changes its spelling, like 'a' to 'A', right after its row was made.
-func TestSlicesKeepDeleteBeforeInsert(t *testing.T) {
-	patient(t)
+func TestRunsKeepDeleteBeforeInsert(t *testing.T) {
 	servers(t, func(t *testing.T, s server) {
 		table, change := spelled()
-		k := s.sink(t, 1, ConnectionsMax, "2")
+		k := s.parallelSink(t, 1, 2)
 		records := backlog(table, 1, 2, "v")
 		records[0].Value = change(record.OpCreate, "0.5", "first")
-		records[sliceLeast].Value = change(record.OpDelete, "0.5", "first")
-		records[sliceLeast+1].Value = change(record.OpCreate, "0.50", "last")
-		second := k.topics.parallel.connections(t.Context(), 2)[1]
+		records[runRecords].Value = change(record.OpDelete, "0.5", "first")
+		records[runRecords+1].Value = change(record.OpCreate, "0.50", "last")
 		first := make(chan struct{})
 		k.db = hooked{Database: k.db, committed: func() error { close(first); return nil }}
-		k.topics.parallel.further[0] = hooked{Database: second, begins: func() { <-first }}
+		wrapSecond(t, k, func(db sqldb.Database) sqldb.Database { return hooked{Database: db, begins: func() { <-first }} })
 		mustPutAll(t, k, records)
 		s.shows(t, "SELECT MAX(v) FROM orders WHERE id=0.5", "last")
 	})
 }
 
 // Where rows depend on each other, one transaction writes the batch, and the log says why.
-func TestSlicesNeedIndependentRows(t *testing.T) {
+func TestRunsNeedIndependentRows(t *testing.T) {
 	const plain = "CREATE TABLE orders (id int PRIMARY KEY, v varchar(20))"
 	const function = "CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RETURN NEW; END$$"
 	const onOrders = "CREATE TRIGGER f BEFORE INSERT ON orders FOR EACH ROW "
@@ -356,7 +396,6 @@ func TestSlicesNeedIndependentRows(t *testing.T) {
 		reason     string
 		statements []string
 	}
-	patient(t)
 	servers(t, func(t *testing.T, s server) {
 		cases := map[string]tied{
 			"index":  {"", []string{plain, "CREATE INDEX i ON orders (v)"}},
@@ -385,10 +424,10 @@ func TestSlicesNeedIndependentRows(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				s.exec(t, "DROP TABLE IF EXISTS other, millrace_offsets", "DROP TABLE IF EXISTS orders")
 				s.exec(t, c.statements...)
-				k := s.sink(t, 1, ConnectionsMax, "2")
+				k := s.parallelSink(t, 1, 2)
 				mustPutAll(t, k, backlog(simple(), 0, 2, "v"))
-				s.shows(t, "SELECT COUNT(*) FROM orders", 2*sliceLeast)
-				why, alone := k.topics.parallel.reported, len(k.topics.parallel.further) == 0
+				s.shows(t, "SELECT COUNT(*) FROM orders", 2*runRecords)
+				why, alone := k.topics.parallel.reported, furtherConnections(k) == 0
 				if !strings.Contains(why, c.reason) || alone != (c.reason != "") || !alone && why != "" {
 					t.Errorf("alone: %t, reason %q, want %q", alone, why, c.reason)
 				}
@@ -397,25 +436,47 @@ func TestSlicesNeedIndependentRows(t *testing.T) {
 	})
 }
 
-// A user may have too few logins, and the server may end a further connection while it is idle.
-func TestSlicesWithoutTheirConnections(t *testing.T) {
-	patient(t)
-	s, table, user := pgServer(t), simple(), strings.ReplaceAll(testkit.UniqueName("few"), "-", "_")
-	s.exec(t, "CREATE ROLE "+user+" LOGIN PASSWORD 'p' CONNECTION LIMIT 2", "GRANT ALL ON SCHEMA public TO "+user)
-	t.Cleanup(func() { _, _ = s.db.ExecContext(context.Background(), "DROP OWNED BY "+user+"; DROP ROLE "+user) })
-	_, at, _ := strings.Cut(s.url, "@")
-	k := s.sink(t, 1, ConnectionsMax, "3", URL, "postgres://"+user+":p@"+at)
-	mustPutAll(t, k, backlog(table, 0, 3, "v"))
-	if p := k.topics.parallel; len(p.further) != 1 || !strings.Contains(p.reported, "too many connections") {
-		t.Fatalf("%d further connections: %s", len(p.further), p.reported)
-	}
-	pid := askSession(t, k.topics.parallel.further[0], "SELECT pg_backend_pid()::text")
-	s.exec(t, fmt.Sprintf("SELECT pg_terminate_backend(%s, 60000)", pid))
-	for batch := 1; batch <= 3; batch++ {
-		mustPutAll(t, k, backlog(table, batch*3*sliceLeast, 3, "v"))
-	}
-	s.shows(t, "SELECT COUNT(*) FROM orders", 12*sliceLeast)
-	if k.topics.parallel.write != (sqldb.Guess{}) {
-		t.Errorf("the sink has not returned to slices: %s", k.topics.parallel.reported)
-	}
+// A task leaves half of its user's free logins alone. The server may end a further connection while it is idle.
+func TestRunsWithFewConnections(t *testing.T) {
+	servers(t, func(t *testing.T, s server) {
+		s, user := s.limited(t)
+		if s.kind == "postgres" {
+			s.exec(t, "ALTER ROLE "+user+" CONNECTION LIMIT 6")
+		} else {
+			s.exec(t, "ALTER USER "+user+" WITH MAX_USER_CONNECTIONS 6")
+		}
+		k, table := s.parallelSink(t, 1, 8), simple()
+		mustPutAll(t, k, backlog(table, 0, 3, "v"))
+		if why := k.topics.parallel.reported; furtherConnections(k) != 2 || !strings.Contains(why, "free connections") {
+			t.Fatalf("%d further connections: %s", furtherConnections(k), why)
+		}
+		wrapSecond(t, k, func(db sqldb.Database) sqldb.Database {
+			if s.kind == "postgres" {
+				s.exec(t, "SELECT pg_terminate_backend("+askSession(t, db, "SELECT pg_backend_pid()::text")+", 60000)")
+			} else {
+				s.exec(t, "KILL "+askSession(t, db, "SELECT CONCAT(CONNECTION_ID())"))
+			}
+			return db
+		})
+		mustPutAll(t, k, backlog(table, 3*runRecords, 3, "v"))
+		s.shows(t, "SELECT COUNT(*) FROM orders", 6*runRecords)
+	})
+}
+
+func TestIdleConnectionsAreClosed(t *testing.T) {
+	was := connectionIdleMax
+	connectionIdleMax = 100 * time.Millisecond
+	t.Cleanup(func() { connectionIdleMax = was })
+	s := pgServer(t)
+	k := s.parallelSink(t, 1, 4)
+	mustPutAll(t, k, backlog(simple(), 0, 4, "v"))
+	const sessions = "SELECT count(*) FROM pg_stat_activity WHERE datname=current_database() AND application_name='millrace'"
+	testkit.Eventually(t, time.Minute, "only the task's own session is left", func() error {
+		if n := s.value(t, sessions); n != "1" {
+			return fmt.Errorf("%s sessions", n)
+		}
+		return nil
+	})
+	mustPutAll(t, k, backlog(simple(), 4*runRecords, 4, "v"))
+	s.shows(t, "SELECT COUNT(*) FROM orders", 8*runRecords)
 }

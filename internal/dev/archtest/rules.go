@@ -120,6 +120,11 @@ var rules = []rule{
 		why: "I10: the decisions about copies are pure functions, which the simulation runs without servers",
 	},
 	{
+		from:  []string{"connectors/sqlsink/internal/schedule"},
+		allow: []string{"std:cmp", "std:math", "std:slices", "std:time"},
+		why:   "I3: the order of parallel writes is a pure function, which the simulation runs without servers",
+	},
+	{
 		from: []string{"..."}, except: []string{"internal/verify/connectorcheck"}, deny: []string{"internal/verify/erase"},
 		why: "I10: only the gate in connectors/internal/follow changes the rows of a pipeline's copy; " +
 			"erase serves the command with which a user repairs the table of a single connector",

@@ -43,7 +43,7 @@ var gate = []suite{
 				TestStoredByVersion5 TestControlStoredByVersion5 TestOrdersStoredByVersion5`,
 			"connectors/mysqlcdc":       "TestRefusals TestCompressedTransaction",
 			"connectors/postgrescdc":    "TestRefusals TestConfirmedWhenDurable TestBigTransaction",
-			"connectors/sqlsink":        "TestSlicesCommitStatesOfTheSource TestTableCases/*/" + guardCases,
+			"connectors/sqlsink":        "TestRunsCommitStatesOfTheSource TestTableCases/*/" + guardCases,
 			"connectors/clickhousesink": "TestLateDeleteLeavesNewerRows TestTableCases/*/" + guardCases,
 			"connectors/searchsink":     "TestTableCases/" + guardCases,
 			"connectors/iceberg/sink":   "TestTableCases/*/" + guardCases,

@@ -225,7 +225,7 @@ var pipelineShards = []suite{
 		tests: selection{pipelinetest: `
 			TestTransactionsWithUnpublishedTables TestTransactionsWithCascadeIntoLoad
 			TestTransactionsWithCascadeIntoNewTable TestTransactionsFromBeforeAnEdit TestTransactionsDuringLoad
-			TestTransactionsBehindFailingStep TestTransactionsThatWait
+			TestTransactionsBehindFailingStep TestTransactionsThatWait TestParallelWritesKeepTheSum
 			TestContext TestContextOfLargeTransactions TestContextInMongoDB TestAuditedDeletesOfMongoDB`},
 	},
 	{

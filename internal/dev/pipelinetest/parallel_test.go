@@ -1,0 +1,132 @@
+package pipelinetest
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/dev/testkit"
+)
+
+// transfers moves amounts between 5,000 accounts. Each transaction also changes the hot account 0, and
+// every five hundredth swaps two values of a unique index.
+const transfers = `DO $$DECLARE a int; b int; seat_a int; seat_b int; BEGIN FOR i IN 1..2000 LOOP
+	a := 1 + floor(random() * 2500); b := 2501 + floor(random() * 2499);
+	UPDATE accounts SET amount = amount + 3 WHERE id = a RETURNING seat INTO seat_a;
+	UPDATE accounts SET amount = amount - 2 WHERE id = b RETURNING seat INTO seat_b;
+	UPDATE accounts SET amount = amount - 1 WHERE id = 0;
+	IF i % 500 = 0 THEN
+		UPDATE accounts SET seat = -1 WHERE id = a;
+		UPDATE accounts SET seat = seat_a WHERE id = b;
+		UPDATE accounts SET seat = seat_b WHERE id = a;
+	END IF;
+	COMMIT; END LOOP; END$$`
+
+// I3: while many connections write to a target that waits, a reader's sum over all accounts never changes.
+func TestParallelWritesKeepTheSum(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	c := startSplitCluster(t, 1, "a", "b")
+	c.write("CREATE TABLE accounts (id int PRIMARY KEY, amount int, seat int UNIQUE)",
+		"INSERT INTO accounts SELECT n, 0, n FROM generate_series(0, 4999) n")
+	c.startCopy("", `every: "off"`)
+	execute(t, c.tg.sql.db, "CREATE UNIQUE INDEX ON accounts (seat); "+
+		"CREATE FUNCTION cold(int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS "+
+		"'BEGIN RETURN $1 = 0 OR pg_sleep(0.001) IS NOT NULL; END'; CREATE INDEX ON accounts (cold(amount))")
+	observer := observeAccounts(t, c.tg.sql)
+	for _, fault := range []struct {
+		name  string
+		cause func()
+	}{
+		{"kill", func() {
+			for _, worker := range c.workers {
+				worker.Kill()
+				node{worker, t}.start()
+			}
+		}},
+		{"frozen worker", func() {
+			frozen := c.sinkWorkers()[0]
+			check(t, c.workers[frozen].Signal(syscall.SIGSTOP))
+			c.await("the sink moves", func() bool {
+				now := c.sinkWorkers()
+				return len(now) == 1 && now[0] != frozen
+			})
+			check(t, c.workers[frozen].Signal(syscall.SIGCONT))
+		}},
+		{"deadlock", func() { // the application or the sink gives way
+			for range 3 {
+				_, _ = c.tg.sql.db.ExecContext(t.Context(), "SELECT FROM accounts ORDER BY id DESC FOR UPDATE")
+			}
+		}},
+		{"migration", func() {
+			c.write("ALTER TABLE accounts ADD note text DEFAULT 'new'", transfers)
+		}},
+	} {
+		t.Log(fault.name)
+		observer.writersMax.Store(0)
+		c.await("three transactions write at once", func() bool {
+			if observer.writersMax.Load() >= 3 {
+				return true
+			}
+			if observer.writers.Load() == 0 {
+				c.write(transfers)
+			}
+			return false
+		})
+		fault.cause()
+		c.wait("copy")
+	}
+	c.requireEqual("copy", c.source, c.tg)
+}
+
+// sinkWorkers returns the worker of each running task of the only target.
+func (c splitCluster) sinkWorkers() (workers []string) {
+	client := api.NewClient(c.REST)
+	p, err := client.Pipeline(c.t.Context(), "copy")
+	check(c.t, err)
+	status, err := client.Status(c.t.Context(), p.Connectors[len(p.Connectors)-1].Name)
+	check(c.t, err)
+	for _, task := range status.Tasks {
+		for id, worker := range c.workers {
+			if task.State == "RUNNING" && (task.WorkerID == id || strings.HasSuffix(worker.REST, task.WorkerID)) {
+				workers = append(workers, id)
+			}
+		}
+	}
+	return workers
+}
+
+// accountObserver has the present and the largest number of transactions that write to the target.
+type accountObserver struct{ writers, writersMax atomic.Int64 }
+
+// observeAccounts fails the test if the accounts ever have another sum than 0.
+func observeAccounts(t *testing.T, target *database) *accountObserver {
+	const query = `SELECT (SELECT sum(amount) FROM accounts), count(*) FROM pg_stat_activity
+		WHERE datname = current_database() AND application_name = 'millrace' AND backend_xid IS NOT NULL`
+	o := &accountObserver{}
+	ctx, stop := context.WithCancel(t.Context())
+	var reading sync.WaitGroup
+	t.Cleanup(func() { stop(); reading.Wait() })
+	reading.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+			var sum, writers int64
+			err := target.db.QueryRowContext(ctx, query).Scan(&sum, &writers)
+			if err == nil && sum != 0 {
+				err = fmt.Errorf("the sum is %d", sum)
+			}
+			if err != nil && ctx.Err() == nil {
+				t.Errorf("the reader: %v", err)
+				return
+			}
+			o.writers.Store(writers)
+			o.writersMax.Store(max(writers, o.writersMax.Load()))
+		}
+	})
+	return o
+}
