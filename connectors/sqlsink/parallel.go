@@ -28,6 +28,7 @@ type runPlanner interface {
 	Observe(plan schedule.Plan, effort schedule.Effort, took time.Duration, now time.Time)
 	ObserveMerged(writes int, took time.Duration, now time.Time)
 	Fail(plan schedule.Plan, now time.Time)
+	Collide(plan schedule.Plan, failed int, now time.Time) schedule.Remedy
 }
 
 // parallel writes pending changes over several connections, as package schedule orders them.
@@ -96,7 +97,7 @@ func (p *parallel) commitRuns(ctx context.Context, work *pendingBatch, from int)
 }
 
 func (p *parallel) commitPlan(ctx context.Context, work *pendingBatch, plan schedule.Plan) (progress, error) {
-	databases, err := p.connections.acquire(ctx, plan.Width)
+	databases, err := p.connections.acquire(ctx, min(plan.Width, len(plan.Runs)))
 	if err != nil {
 		p.fewer(err.Error())
 	}
@@ -105,14 +106,34 @@ func (p *parallel) commitPlan(ctx context.Context, work *pendingBatch, plan sche
 	p.execute(ctx, window, appliers)
 	p.connections.release(len(databases))
 	p.noteCommits(work, appliers[:window.Committed()])
+	p.tc.Logger.Debug("runs have ended", "connections", len(databases), "runs", len(appliers),
+		"committed", window.Committed(), "records", plan.End()-plan.Runs[0].From, "took", time.Since(began))
 	if window.Committed() == len(appliers) {
 		p.planner.Observe(plan, window.Effort(), time.Since(began), time.Now())
 		return progress{next: plan.End()}, nil
 	}
+	return p.resume(ctx, plan, window, appliers[window.Committed()])
+}
+
+// resume decides how the batch continues at the first run that has not committed.
+func (p *parallel) resume(
+	ctx context.Context, plan schedule.Plan, window *schedule.Window, first *applier,
+) (progress, error) {
+	done := progress{next: first.run.From, hasFailed: true, failedEnd: first.run.To}
+	_, hasError := window.Failed()
+	if hasError && (p.db.Clash(first.err) || p.db.Judge(first.err) == sqldb.GaveWay) {
+		switch p.planner.Collide(plan, window.Committed(), time.Now()) {
+		case schedule.PlanAgain:
+			return progress{next: done.next}, nil
+		case schedule.KeepOrder:
+			p.clashes.note(first.suspects, time.Now())
+			p.fewer("rows often exchange the values of a unique index")
+		case schedule.WriteAlone:
+		}
+		return done, nil
+	}
 	p.planner.Fail(plan, time.Now())
-	first := appliers[window.Committed()]
-	done := progress{next: first.run.From, hasFailed: true}
-	switch _, hasError := window.Failed(); {
+	switch {
 	case first.mayHaveCommitted():
 		p.offsets.unsure = true
 		return done, p.failure("cannot commit", first.err)
@@ -120,11 +141,15 @@ func (p *parallel) commitPlan(ctx context.Context, work *pendingBatch, plan sche
 		return done, ctx.Err()
 	case !hasError:
 		p.fewer(errBlocked.Error())
-		p.clashes.note(work.tables, time.Now())
-		return done, nil
+		done.failedEnd = done.next
+	case p.db.Judge(first.err) == sqldb.Refused: // the error may quote a value
+		p.fewer(errRefusedRows.Error())
+	default:
+		p.fewer(first.err.Error())
 	}
-	p.learnFrom(first)
-	done.failedEnd = first.run.To
+	if hasError && first.tx == nil {
+		_ = p.connections.closeAll()
+	}
 	return done, nil
 }
 
@@ -195,21 +220,6 @@ func (p *parallel) noteCommits(work *pendingBatch, committed []*applier) {
 	}
 	if len(committed) > 0 {
 		p.changes.counts.report(p.tc)
-	}
-}
-
-// learnFrom keeps the next plan from failing in the same way as a run.
-func (p *parallel) learnFrom(failed *applier) {
-	if p.db.Clash(failed.err) || p.db.Judge(failed.err) == sqldb.GaveWay {
-		p.clashes.note(failed.suspects, time.Now())
-	}
-	if failed.tx == nil {
-		_ = p.connections.closeAll()
-	}
-	if p.db.Judge(failed.err) == sqldb.Refused { // the error may quote a value
-		p.fewer(errRefusedRows.Error())
-	} else {
-		p.fewer(failed.err.Error())
 	}
 }
 

@@ -24,14 +24,11 @@ const runRecords = 500
 // fixedPlanner plans the same number of runs, whatever their benefit.
 type fixedPlanner struct {
 	width, runs int
-	failures    int
 }
 
 // useRuns gives a task so many connections and runs for each batch.
-func useRuns(k *task, width, runs int) *fixedPlanner {
-	planner := &fixedPlanner{width: width, runs: runs}
-	k.topics.parallel.planner = planner
-	return planner
+func useRuns(k *task, width, runs int) {
+	k.topics.parallel.planner = &fixedPlanner{width: width, runs: runs}
 }
 
 func (p *fixedPlanner) MayUseRuns(records int, _ time.Time) bool { return records >= 2*runRecords }
@@ -46,7 +43,11 @@ func (*fixedPlanner) Observe(schedule.Plan, schedule.Effort, time.Duration, time
 
 func (*fixedPlanner) ObserveMerged(int, time.Duration, time.Time) {}
 
-func (p *fixedPlanner) Fail(schedule.Plan, time.Time) { p.failures++ }
+func (*fixedPlanner) Fail(schedule.Plan, time.Time) {}
+
+func (*fixedPlanner) Collide(schedule.Plan, int, time.Time) schedule.Remedy {
+	return schedule.KeepOrder
+}
 
 // parallelSink returns a task that writes each large batch with so many connections.
 func (s server) parallelSink(t *testing.T, epoch uint64, width int, config ...string) *task {

@@ -1,6 +1,7 @@
 package sqlsink
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -75,31 +76,27 @@ func mayFold(f sqldb.Field) bool {
 	return !isInteger && f.From.Family != record.FamilyUUID
 }
 
-// clashMemory is how long the sink remembers that runs have collided in a table.
+// clashMemory is how long a table keeps the source's order after frequent collisions.
 const clashMemory = 30 * time.Second
 
-// clashes has the times of the last two collisions of each table with a second unique index. A single
-// one costs less than writing the table in order.
-type clashes map[string][2]time.Time
+// clashes has the time of such collisions for each table with a second unique index.
+type clashes map[string]time.Time
 
-// note records a collision in one of some tables.
+// note records collisions in one of some tables.
 func (c clashes) note(suspects []*pending, now time.Time) {
 	for _, p := range suspects {
 		if p.t.Columns[0].Astray {
-			c[p.t.Name] = [2]time.Time{c[p.t.Name][1], now}
+			c[p.t.Name] = now
 		}
 	}
 }
 
-// recent returns the tables that have had two collisions lately, and forgets those without any.
+// recent returns the tables with recent collisions, and forgets the others.
 func (c clashes) recent(now time.Time) map[string]bool {
+	maps.DeleteFunc(c, func(_ string, at time.Time) bool { return now.Sub(at) > clashMemory })
 	tables := map[string]bool{}
-	for name, at := range c {
-		if now.Sub(at[1]) > clashMemory {
-			delete(c, name)
-		} else if !at[0].IsZero() {
-			tables[name] = true
-		}
+	for name := range c {
+		tables[name] = true
 	}
 	return tables
 }

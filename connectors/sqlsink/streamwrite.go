@@ -173,6 +173,9 @@ func (s *streamWriter) writeChanges(ctx context.Context, p *pending) (guilty []e
 func (s *streamWriter) writeTable(ctx context.Context, p *pending) error {
 	guilty, err := s.writeChanges(ctx, p)
 	s.moved()
+	if err == nil && len(guilty) > 0 { // a unique index may be new, too
+		err = s.schema.unchanged(ctx, []*sqldb.Table{p.t})
+	}
 	if clash := s.firstClash(guilty); err == nil && clash != nil {
 		fix := "reload the table. If the source does not have that constraint or index, drop it instead"
 		if s.db.ForeignKey(clash) {
@@ -184,9 +187,6 @@ func (s *streamWriter) writeTable(ctx context.Context, p *pending) error {
 			fix = "if a step masks a unique column, keep its values distinct, as sha256 does. Otherwise " + fix
 		}
 		err = fmt.Errorf("%s: %s", clash.Err.Error(), fix) // in commit order, waiting cannot help
-	}
-	if err == nil && len(guilty) > 0 {
-		err = s.schema.unchanged(ctx, []*sqldb.Table{p.t})
 	}
 	if err != nil {
 		return s.txn.blocked(p.t.Name, &s.changes.batch[p.changes[0].Index], err)

@@ -87,18 +87,6 @@ func (l *loop) passStream(ctx context.Context, msgs []kafka.Fetched, seams []sea
 	return passUntil(len(msgs))
 }
 
-// commitPoints returns the offsets of the messages that end a transaction of the source. Without seams, all do.
-func commitPoints(msgs []kafka.Fetched, seams []seam) map[connectors.TopicPartition][]int64 {
-	points := map[connectors.TopicPartition][]int64{}
-	for i := range msgs {
-		if seams == nil || seams[i] == between {
-			tp := connectors.TopicPartition(partitionOf(&msgs[i]))
-			points[tp] = append(points[tp], msgs[i].Offset)
-		}
-	}
-	return points
-}
-
 // rewind continues at the last commit of the target. That can be a table event within the discarded transaction.
 func (l *loop) rewind(ctx context.Context) error {
 	if l.ahead != nil {

@@ -117,8 +117,10 @@ func (s *simulation) writeBatch(b *Batch) error {
 			s.tuner.Observe(plan, w.Effort(), s.now.Sub(began), s.now)
 			continue
 		}
-		s.tuner.Fail(plan, s.now)
-		if run, ok := w.Failed(); ok && s.server.epoch == epoch && s.server.offset < plan.Runs[run].To {
+		run, hasError := w.Failed()
+		if !hasError || s.server.epoch != epoch || s.server.offset >= plan.Runs[run].To {
+			s.tuner.Fail(plan, s.now)
+		} else if s.tuner.Collide(plan, run, s.now) != PlanAgain {
 			return s.writeSerially(plan.Runs[run].To)
 		}
 	}

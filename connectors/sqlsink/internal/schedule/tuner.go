@@ -15,6 +15,8 @@ const (
 	slowWrite = 200 * time.Microsecond
 	// failuresMax is the number of failed plans in a row after which the tuner pauses.
 	failuresMax = 3
+	// shortRunRecords is a size of runs for which the task's own transaction is cheap.
+	shortRunRecords = 64
 )
 
 // Plan is the next part of a batch. Without runs, one transaction writes the rest of the batch.
@@ -39,6 +41,9 @@ type Tuner struct {
 	// failures counts the failed plans in a row. The tuner plans no runs before resumeAt.
 	failures int
 	resumeAt time.Time
+	// runRecordsMax limits the runs after a collision, and is 0 otherwise. collisions counts those in
+	// a row that have come within shortRunRecords.
+	runRecordsMax, collisions int
 }
 
 // NewTuner returns a tuner for at most so many connections.
@@ -94,7 +99,11 @@ func (t *Tuner) Plan(b *Batch, from int, now time.Time) Plan {
 
 // usualPlan returns the runs for so many connections outside a trial.
 func (t *Tuner) usualPlan(b *Batch, from, width int) Plan {
-	round := width * t.costs.runRecords(runTime, width)
+	size := t.costs.runRecords(runTime, width)
+	if t.runRecordsMax > 0 {
+		size = min(size, t.runRecordsMax)
+	}
+	round := width * size
 	rounds := min(runsPerConnection, (b.End-from+round-1)/round)
 	return Plan{Runs: b.Cut(from, rounds*round, rounds*width), Width: width}
 }
@@ -111,7 +120,11 @@ func (t *Tuner) mergingWins(b *Batch, plan Plan) bool {
 // Observe notes a plan whose runs have all committed in so much time.
 func (t *Tuner) Observe(plan Plan, effort Effort, took time.Duration, now time.Time) {
 	t.costs.learn(effort)
-	t.measuredAt, t.failures = now, 0
+	t.measuredAt, t.failures, t.collisions = now, 0, 0
+	t.runRecordsMax *= 2
+	if t.runRecordsMax > t.costs.runRecords(runTime, t.search.width) {
+		t.runRecordsMax = 0
+	}
 	if plan.isTrial {
 		t.search.observe(float64(plan.records())/took.Seconds(), took, t.costs, now)
 	} else {
@@ -128,11 +141,44 @@ func (t *Tuner) ObserveMerged(writes int, took time.Duration, now time.Time) {
 	}
 }
 
-// Fail notes a plan of which some runs have not committed.
+// Fail notes a plan that has ended early, for another reason than a collision.
 func (t *Tuner) Fail(plan Plan, now time.Time) {
 	t.search.narrow(plan.Width, now)
 	t.failures++
 	if t.failures >= failuresMax {
 		t.resumeAt = t.search.nextAt
 	}
+}
+
+// Remedy is the answer to a collision.
+type Remedy uint8
+
+const (
+	// WriteAlone means that the task's own transaction writes the run in the source's order.
+	WriteAlone Remedy = iota
+	// PlanAgain means that the next plan has shorter runs, so that less is written alone.
+	PlanAgain
+	// KeepOrder is WriteAlone for frequent collisions. The run's tables then get the order InOrder.
+	KeepOrder
+)
+
+// Collide notes that the server has refused a run because of another row, as when two rows swap
+// unique values. Fewer connections would not help. Shorter runs lose less work at the next collision.
+func (t *Tuner) Collide(plan Plan, failed int, now time.Time) Remedy {
+	run, before := plan.Runs[failed], t.runRecordsMax
+	t.runRecordsMax, t.measuredAt = max(runRecordsMin, (run.To-run.From)/8), now
+	if run.To-run.From > shortRunRecords && (before == 0 || t.runRecordsMax < before) {
+		return PlanAgain
+	}
+	t.collisions++
+	if run.From-plan.Runs[0].From >= shortRunRecords {
+		t.collisions = 0
+	}
+	if t.collisions > failuresMax {
+		t.Fail(plan, now)
+	}
+	if t.collisions >= failuresMax {
+		return KeepOrder
+	}
+	return WriteAlone
 }

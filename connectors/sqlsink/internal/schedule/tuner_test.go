@@ -152,3 +152,38 @@ func TestTunerPausesAfterFailures(t *testing.T) {
 		t.Errorf("the tuner returns to %d connections", k.tuner.Width())
 	}
 }
+
+// A rare collision costs a short run in the task's own transaction, and no connections.
+func TestCollisionShortensRuns(t *testing.T) {
+	k := newModelTask(16)
+	k.speedup(waiting, 2)
+	const colliding = 1000
+	b, from := waiting.batch(k.rand), 0
+	for remedy := PlanAgain; remedy == PlanAgain; {
+		plan := k.tuner.Plan(b, from, k.now)
+		failed := slices.IndexFunc(plan.Runs, func(r Run) bool { return r.To > colliding })
+		if failed < 0 {
+			from = plan.End()
+			continue
+		}
+		from, remedy = plan.Runs[failed].From, k.tuner.Collide(plan, failed, k.now)
+		if size := plan.Runs[failed].To - from; remedy != PlanAgain && (remedy != WriteAlone || size > shortRunRecords) {
+			t.Errorf("remedy %d for %d records", remedy, size)
+		}
+	}
+	if speedup := k.speedup(waiting, 2); speedup < 9 {
+		t.Errorf("afterwards, runs are %.2f times as fast as one connection", speedup)
+	}
+}
+
+// A run cannot be shorter than its one transaction.
+func TestCollisionInLargeTransaction(t *testing.T) {
+	k, plan := newModelTask(16), Plan{Runs: []Run{{To: 5000}}, Width: 2}
+	var remedies []Remedy
+	for range 4 {
+		remedies = append(remedies, k.tuner.Collide(plan, 0, k.now))
+	}
+	if !slices.Equal(remedies, []Remedy{PlanAgain, WriteAlone, WriteAlone, KeepOrder}) {
+		t.Errorf("the remedies are %v", remedies)
+	}
+}
