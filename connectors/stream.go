@@ -7,7 +7,7 @@ import "context"
 // topic in Origin.
 const StreamTopicKey = "stream.topic"
 
-// StreamParallelKey is the config key with which a pipeline lets a sink use more connections by default.
+// StreamParallelKey is the config key with which a pipeline lets a sink use more connections and tasks.
 const StreamParallelKey = "stream.parallel"
 
 // PausedTablesKey is the config key of a sink's paused tables.

@@ -45,6 +45,18 @@ type TaskContext struct {
 	MissedDeletes func(map[string]int64)
 	// Notes is what a sink may keep of its own over restarts, for a target that can't be asked what it has had. nil: nothing.
 	Notes Notes
+	// SingleTask receives the calls of RequireSingleTask, which tasks make instead. It may be nil.
+	SingleTask func(ctx context.Context) error
+}
+
+// RequireSingleTask precedes work during which no other task of a pipeline's sink may write, such as
+// a schema change. A single task continues at once. Otherwise the call blocks until the leader has
+// replaced the tasks by a single one, and returns the error of ctx.
+func (tc TaskContext) RequireSingleTask(ctx context.Context) error {
+	if tc.SingleTask == nil {
+		return nil
+	}
+	return tc.SingleTask(ctx)
 }
 
 // Notes are few and small, and the connector's own: all of its tasks share them, whichever wrote them, and they outlive it. They are stored beside

@@ -58,7 +58,7 @@ func (cat *tableCatalog) target(ctx context.Context, name string, src *record.Ta
 		if err != nil {
 			return nil, err
 		}
-		if _, err := cat.db.query(ctx, q); err != nil {
+		if err := cat.db.run(ctx, q); err != nil {
 			return nil, fmt.Errorf("cannot create table %s: %w", name, err)
 		}
 		cat.logger.Info("created table", "table", name)

@@ -141,6 +141,9 @@ func (ed *tableEditor) Arrange(ctx context.Context, table string, src *record.Ta
 	return err
 }
 
+// MarkerOf implements follow.TaskMarker.
+func (ed *tableEditor) MarkerOf(task int) follow.Marker { return ed.marks.forTask(task) }
+
 // ReadMark implements follow.Marker.
 func (ed *tableEditor) ReadMark(ctx context.Context) (int64, error) {
 	return ed.marks.ReadMark(ctx)

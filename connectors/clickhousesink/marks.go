@@ -17,12 +17,19 @@ type markStore struct {
 	cfg      *taskConfig
 	db       *session
 	versions *versionTable
+	task     int
 }
 
-// isMark selects the connector's marks. They are rows of the table of versions, because that table
+func (ms *markStore) forTask(task int) *markStore {
+	other := *ms
+	other.task = task
+	return &other
+}
+
+// isMark selects the task's marks. They are rows of the table of versions, because that table
 // is already replicated where the server has replicas.
 func (ms *markStore) isMark() string {
-	return "connector=" + literal(ms.tc.Connector) + " AND kpartition=-1"
+	return "connector=" + literal(ms.tc.Connector) + " AND kpartition=" + strconv.Itoa(-1-ms.task)
 }
 
 // ReadMark implements follow.Marker.
@@ -47,7 +54,7 @@ func (ms *markStore) WriteMark(ctx context.Context, mark int64) error {
 		}
 	}
 	_, err := ms.db.query(ctx, fmt.Sprintf("INSERT INTO %s (connector,topic,kpartition,void,epoch,base) "+
-		"VALUES (%s,'',-1,0,%d,%d)", quote(ms.versions.name), literal(ms.tc.Connector), ms.tc.Epoch, mark))
+		"VALUES (%s,'',%d,0,%d,%d)", quote(ms.versions.name), literal(ms.tc.Connector), -1-ms.task, ms.tc.Epoch, mark))
 	if err != nil {
 		return fmt.Errorf("cannot write to table %s: %w", ms.versions.name, err)
 	}

@@ -29,8 +29,11 @@ type session struct {
 const syncMutations = 2003
 
 // run executes statements that can take as long as a scan of a table. The task does not count as
-// hanging meanwhile: TCP's keep-alive finds a dead server.
+// hanging meanwhile: TCP's keep-alive finds a dead server. All changes of tables pass here.
 func (db *session) run(ctx context.Context, statements ...string) error {
+	if err := db.tc.RequireSingleTask(ctx); err != nil {
+		return err
+	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	go func() { // ends with ctx

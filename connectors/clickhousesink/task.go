@@ -110,6 +110,9 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 // Flush implements connectors.SinkTask.
 func (t *task) Flush(ctx context.Context) error { return t.writer.flush(ctx) }
 
+// SpreadsSources lets a pipeline give its sources to several tasks.
+func (*task) SpreadsSources() {}
+
 // OfferLoad lets helpers encode blocks.
 func (t *task) OfferLoad(ctx context.Context, _ connectors.TopicPartition, from int64, first int32) error {
 	return t.loadOwner.offer(ctx, from, first)

@@ -125,9 +125,14 @@ func (c *copyStore) findings(s *follow.State) []connectors.Finding {
 func (c *copyStore) write(ctx context.Context, tx sqldb.Transaction) error {
 	table, where := c.dialect.Quote(c.statesTable()), " WHERE connector=? AND topic='' AND source=?"
 	for key, now := range c.saved {
-		var err error
-		switch was := c.committed[key]; {
-		case now.state == was.state:
+		was := c.committed[key]
+		if now.state == was.state {
+			continue
+		}
+		err := c.tc.RequireSingleTask(ctx)
+		switch {
+		case err != nil:
+			return err
 		case now.state == "":
 			err = tx.Exec(ctx, "DELETE FROM "+table+where, c.tc.Connector, key)
 		case was.state == "":

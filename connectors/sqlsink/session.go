@@ -41,8 +41,7 @@ func newSession(ctx context.Context, tc connectors.TaskContext) (*session, error
 	if err != nil {
 		return nil, err
 	}
-	owner := takeover.OwnerOf(tc)
-	c = c.ForOwner(owner)
+	c = c.ForOwner(takeover.OwnerOf(tc))
 	t := &session{
 		tc: tc, v: v, policy: policyOf(v), following: tables.FollowingOf(tc.Config), mode: actions[v.String(InsertMode)],
 		dialect: d, traits: d.Traits(), sql: sqlText{d, v.String(ZeroDates) == "null"}, connector: c,
@@ -53,10 +52,12 @@ func newSession(ctx context.Context, tc connectors.TaskContext) (*session, error
 		return t, err
 	}
 	query := func(ctx context.Context, statement string) ([][]string, error) { return t.db.Texts(ctx, statement) }
-	if isPostgres(d) {
-		owner.EndOlderPostgres(ctx, query)
-	} else if err := owner.EndOlderMySQLAfterDDL(ctx, query); err != nil {
-		return nil, errors.Join(err, t.db.Close())
+	for _, owner := range takeover.Replaced(tc) {
+		if isPostgres(d) {
+			owner.EndOlderPostgres(ctx, query)
+		} else if err := owner.EndOlderMySQLAfterDDL(ctx, query); err != nil {
+			return nil, errors.Join(err, t.db.Close())
+		}
 	}
 	return t, nil
 }

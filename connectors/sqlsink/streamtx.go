@@ -183,6 +183,9 @@ func (s *streamTx) attemptFirst(ctx context.Context, write func() (keep bool, er
 
 // beforeDefine ends the transaction if DDL would commit it, or wait for its locks.
 func (s *streamTx) beforeDefine(ctx context.Context) error {
+	if err := s.tc.RequireSingleTask(ctx); err != nil {
+		return err
+	}
 	switch {
 	case !s.traits.CommitsAtDDL:
 	case s.inEvent:

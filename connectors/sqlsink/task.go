@@ -129,6 +129,9 @@ func (t *task) AllowCommits(after map[connectors.TopicPartition][]int64) {
 	}
 }
 
+// SpreadsSources lets a pipeline give its sources to several tasks.
+func (*task) SpreadsSources() {}
+
 // Stage implements connectors.Stager.
 func (t *task) Stage(ctx context.Context) error {
 	if err := t.enterStream(ctx); err != nil {

@@ -5,3 +5,6 @@ const DeliveriesLabel = "feature.deliveries"
 
 // MasksLabel is the same for the workers that know the keys StreamMasks and StreamProtect.
 const MasksLabel = "feature.masks"
+
+// SpreadLabel is the same for the workers whose sinks can share the sources of a pipeline.
+const SpreadLabel = "feature.spread"

@@ -74,7 +74,8 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 			},
 			{
 				Name: connectors.StreamParallelKey, Type: configdef.Boolean, Default: "false",
-				Doc: "Pipelines set this key for a new SQL target, which raises its default of connections.max to 16.",
+				Doc: "Pipelines set this key for a new SQL or ClickHouse target, unless its config has it. Several " +
+					"sources then spread over several tasks, and a SQL target's connections.max is 16 by default.",
 			},
 			{
 				Name: StreamDestination, Type: configdef.String, Default: "",

@@ -35,6 +35,7 @@ func (w *watcher) chores() []supervisor.Chore {
 	var padded paddingWatch
 	var oldRows oldRowUpgrade
 	var changed cachedPipeline
+	var sinks spreader
 	keeper := savedKeeper{watcher: w, failed: map[string]time.Time{}}
 	observed := func(run func(context.Context, *supervisor.Supervisor, observation)) supervisor.Chore {
 		var cached cachedPipeline
@@ -56,6 +57,11 @@ func (w *watcher) chores() []supervisor.Chore {
 			w.board.setOverdue(sup.Overdue())
 		}),
 		observed(keeper.run),
+		observed(func(ctx context.Context, _ *supervisor.Supervisor, o observation) {
+			if err := sinks.run(ctx, w.service, o); err != nil {
+				w.log.Info("cannot change the number of a target's tasks yet", "err", err)
+			}
+		}),
 		observed(func(ctx context.Context, _ *supervisor.Supervisor, o observation) {
 			if err := w.service.removeSpareTasks(ctx, o); err != nil {
 				w.log.Info("cannot remove the further tasks of the first load yet", "err", err)

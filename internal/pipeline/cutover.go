@@ -284,7 +284,10 @@ func (p *Pipeline) otherEnd(part, url string, given settings) (string, settings,
 // It also stores the argument's CutoverRequest.
 func (s *Service) MarkCutover(ctx context.Context, verified *Pipeline) error {
 	return s.modify(ctx, verified.Spec.Name, func(p *Pipeline) error {
-		if p.Index != verified.Index {
+		// The leader may have changed the number of a target's tasks meanwhile.
+		maySpread := slices.ContainsFunc(p.Members, Member.hasSeveralSources)
+		isSame := maySpread && p.Fingerprint(nil).Equal(verified.Fingerprint(nil))
+		if p.Index != verified.Index && !isSame {
 			return fault.New(fault.Conflict, "Pipeline %s has changed during the cut-over; run it again", p.Spec.Name)
 		}
 		marked := *p

@@ -130,7 +130,7 @@ func (x *expansion) addTarget(t target, streams []string) {
 	if t.loads() && (x.late[t.Name] || t.endpoint.Target.Events) {
 		c[config.StreamLate] = "true"
 	}
-	if t.endpoint.Target.Transactions && !x.narrow[t.Name] {
+	if c[connectors.StreamParallelKey] == "" && !x.narrow[t.Name] && canSpread(t.endpoint.Class) {
 		c[connectors.StreamParallelKey] = "true"
 	}
 	if destination := x.events[t.Name].destination; destination != "" {

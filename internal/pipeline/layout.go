@@ -40,7 +40,7 @@ type layout struct {
 	late     map[string]bool
 	// continued has the sources that exist already.
 	continued map[string]bool
-	// narrow has the targets that keep an earlier release's default for their number of connections.
+	// narrow has the targets that keep an earlier release's number of connections and tasks.
 	narrow map[string]bool
 }
 

@@ -103,7 +103,8 @@ func (d *definition) canShare(m Member) bool {
 // load. A source must also if it fails, because only a single task can let rows wait for a step.
 func (o observation) withSpareTasks() (names []string) {
 	for _, m := range o.Members {
-		if m.Config[config.TasksMax] == "" || !m.hasHelpers() || m.Role == api.RoleSource && o.setsTasks(m) {
+		hasSpare := m.Config[config.TasksMax] != "" && m.hasHelpers() && !m.hasSeveralSources()
+		if !hasSpare || m.Role == api.RoleSource && o.setsTasks(m) {
 			continue
 		}
 		fails := func(t api.TaskProgress) bool { return t.State == "FAILED" || t.Retrying != "" }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/pipeline/spread"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
@@ -97,6 +98,13 @@ func (p *Progress) SavedRows(r guard.Report) {
 	p.savedRows = text
 }
 
+// Spread replaces the spread.Report in the details.
+func (p *Progress) Spread(r spread.Report) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.spread = r
+}
+
 // details returns what the task says of itself, notices included. With mu held.
 // It repeats the findings, for leaders and clients that know only this detail.
 func (p *Progress) details(findings []*clusterv1.Finding) map[string]string {
@@ -104,7 +112,7 @@ func (p *Progress) details(findings []*clusterv1.Finding) map[string]string {
 	for _, f := range findings[:min(len(findings), findingsMax)] {
 		notices = append(notices, f.Message+"; "+f.Fix)
 	}
-	if len(notices)+len(p.discards)+len(p.savedRows) == 0 {
+	if len(notices)+len(p.discards)+len(p.savedRows)+len(p.spread) == 0 {
 		return p.detail
 	}
 	out := maps.Clone(p.detail)
@@ -116,6 +124,9 @@ func (p *Progress) details(findings []*clusterv1.Finding) map[string]string {
 	}
 	if p.savedRows != "" {
 		out[guard.ReportDetail] = p.savedRows
+	}
+	if p.spread != "" {
+		out[spread.Detail] = string(p.spread)
 	}
 	p.discards.Report(out)
 	return out

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/spread"
 	"github.com/millrace/millrace/internal/telemetry/delay"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
@@ -62,6 +63,7 @@ type Progress struct {
 	discards parked.Discards
 	// savedRows is a guard.Report as JSON, or empty.
 	savedRows string
+	spread    spread.Report
 	// findings are the current findings of each check of the connector.
 	findings map[string][]connectors.Finding
 	advisor  health.Advisor

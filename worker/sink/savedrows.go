@@ -208,6 +208,9 @@ func (l *loop) passRequest(ctx context.Context, r guard.Request) (err error) {
 	if !follows {
 		return errors.New("the sink saves no rows")
 	}
+	if err := l.spreading.requireSingleTask(ctx); err != nil {
+		return err
+	}
 	tp := slices.MinFunc(slices.Collect(maps.Keys(l.done)), func(a, b kafka.TopicPartition) int {
 		return cmp.Compare(a.Topic, b.Topic)
 	})

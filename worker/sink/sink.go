@@ -8,7 +8,7 @@
 //
 // On a stream topic, the sink commits only between transactions of the source (sequence.go, stream.go). A table that
 // fails or is paused gets a hold (hold.go), and a catch-up later reads its records again (catchup.go). Further tasks
-// of a pipeline's sink help with the first load (share.go).
+// of a pipeline's sink help with the first load (share.go), or read some of its sources (spreading.go).
 //
 // A target of events also holds a table, or parks a key, for a single rejected row (courier.go).
 //
@@ -60,7 +60,7 @@ const fetchBytes = 8 << 20
 func Run(
 	ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decoder, function *pipe.Options,
 ) (err error) {
-	hasHelpers := d.Pipeline != "" && d.Tasks > 1
+	hasHelpers := d.Pipeline != "" && d.Tasks > 1 && !hasSeveralSources(d)
 	if hasHelpers && d.Task > 0 {
 		return help(ctx, d, task, dec, function)
 	} else if hasHelpers {
@@ -115,8 +115,9 @@ func Run(
 	defer inline.Close()
 	defer d.Live.Close(task)
 	var saved *savedRows
+	spreading := newSpreading(d, task, function != nil)
 	if err := d.Open(func(tc connectors.TaskContext) error {
-		tc.VoidBelow, tc.Notes = d.VoidBelow, notes
+		tc.VoidBelow, tc.Notes, tc.SingleTask = d.VoidBelow, notes, spreading.requireSingleTask
 		if d.Pipeline != "" && !d.Settings.Events {
 			saved = newSavedRows(notes, d.Progress)
 			tc.Notes = saved
@@ -150,7 +151,7 @@ func Run(
 		failed: map[place]bool{}, renewed: time.Now(), changed: make(chan struct{}), joins: joins, findings: findings,
 		rejected: map[recordPlace]bool{}, tables: newCatalog(d, task, newStore(findings, from, group)),
 	}
-	l.saved, l.requests.saved = saved, saved
+	l.saved, l.requests.saved, l.spreading = saved, saved, spreading
 	l.open.reset()
 	defer l.close()
 	if hasCourier {
@@ -246,6 +247,8 @@ type loop struct {
 	sharing  sharing
 	flow     *flow    // nil: the sink makes no calls
 	courier  *courier // nil: the sink is no target of events, or runs a function
+	// spreading is that of the sources over several tasks.
+	spreading *spreading
 	// transactions takes the place of flow if the function gets whole transactions.
 	transactions *transactionFlow
 	catcher

@@ -155,6 +155,9 @@ func (l *loop) tendTables(ctx context.Context, in *input) error {
 	if err := t.restoreIfLoaded(ctx); err != nil {
 		return err
 	}
+	if err := l.spreading.tend(ctx, t, l.open.staged); err != nil {
+		return err
+	}
 	if l.mayCatchUp() {
 		if g, ok := l.task.(connectors.Gatherer); ok && len(t.syncs) > 0 && len(l.held) > 0 {
 			g.Finish()

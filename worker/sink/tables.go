@@ -175,6 +175,9 @@ func (l *loop) followTable(ctx context.Context, t *table, m *kafka.Fetched, e *t
 	if err := l.Lease.Check(); err != nil {
 		return connectors.Retriable(err)
 	}
+	if err := l.spreading.requireSingleTask(ctx); err != nil {
+		return err
+	}
 	tp, event := t.tp, new(l.tables.ownEvent(*e.event).TableEvent)
 	if h := t.openHold(); h != nil && h.LimitsAt == m.Offset+1 && !e.event.Empties() {
 		event.Limited, event.Exempt = l.Connector, ""

@@ -101,6 +101,9 @@ func (f *Follower) States() []*State { return f.others(nil, func(*State) bool { 
 func (f *Follower) StatesOf(table string) []*State { return f.byTarget[table] }
 
 func (f *Follower) save(ctx context.Context, states ...*State) error {
+	if err := f.tc.RequireSingleTask(ctx); err != nil {
+		return err
+	}
 	for _, s := range states {
 		s.shapes = nil
 		if f.inEvent { // an event stores the state of each table that it changes

@@ -53,6 +53,9 @@ func (l deleteList) collect(ctx context.Context, records []record.Record) (waiti
 	if len(l.listing) == 0 {
 		return nil, nil
 	}
+	if err := l.f.tc.RequireSingleTask(ctx); err != nil {
+		return nil, err
+	}
 	groups, err := l.groupRows(ctx, records)
 	if err != nil {
 		return nil, err

@@ -282,6 +282,9 @@ func incidentOf(mark guard.Mark, states []*State, now time.Time) string {
 
 // admit saves the former rows of an admission, and returns the records that must not be written.
 func (g *gate) admit(ctx context.Context, a *admission) (refused []int, err error) {
+	if err := g.f.tc.RequireSingleTask(ctx); err != nil {
+		return nil, err
+	}
 	if err := g.f.CheckOwner(ctx, a.table); err != nil {
 		return nil, err
 	}
@@ -367,6 +370,9 @@ func (f *Follower) SaveBeside(ctx context.Context, cause *record.Record, s *Stat
 	incident := incidentOf(mark, f.StatesOf(s.Target), time.Now())
 	if incident == "" {
 		return nil
+	}
+	if err := f.tc.RequireSingleTask(ctx); err != nil {
+		return err
 	}
 	err := f.gate.saved.add(ctx, savedFor{s.Target, s.Name, incident}, save)
 	if _, isUnsaved := errors.AsType[unsavedError](err); isUnsaved && mark.By == guard.ByUser {

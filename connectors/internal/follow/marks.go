@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -32,6 +34,13 @@ type Marker interface {
 	WriteMark(ctx context.Context, mark int64) error
 }
 
+// TaskMarker is a Marker with a mark for each task, which a sink needs to spread its sources. With a
+// common mark, one task's writes after a restore would hide the loss of another's.
+type TaskMarker interface {
+	// MarkerOf returns the marker of a task. That of task 0 is the target itself.
+	MarkerOf(task int) Marker
+}
+
 const (
 	marksNote = "target-marks"
 	// markEvery is the shortest time between two marks of a busy sink.
@@ -52,6 +61,8 @@ type marks struct {
 	// noted is nil until the first ConfirmTarget. saved is its stored form.
 	noted *notedMarks
 	saved []byte
+	// others has the noted marks of other tasks, until the first check has confirmed them.
+	others map[int]int64
 	// untouched has the earlier marks of the tables that no event has changed since the last check.
 	// They are only in memory, because an event removes all tables from the note.
 	untouched map[string]int64
@@ -75,7 +86,9 @@ type marks struct {
 // that is gone or empty gets a flaw instead, because a reload of that table is enough.
 func (f *Follower) ConfirmTarget(ctx context.Context, now bool) error {
 	m := &f.marks
-	if f.tc.Notes == nil || f.tc.Tasks > 1 || !now && (!m.written && !m.failed || time.Since(m.checked) < markEvery) {
+	_, marksTasks := f.target.(TaskMarker)
+	canMark := f.tc.Notes != nil && (f.tc.Tasks <= 1 || marksTasks)
+	if !canMark || !now && (!m.written && !m.failed || time.Since(m.checked) < markEvery) {
 		return nil
 	}
 	if err := f.loadMarks(ctx); err != nil {
@@ -121,14 +134,35 @@ func (f *Follower) loadMarks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	m.noted, m.saved, m.written = &notedMarks{}, notes[marksNote], len(f.states) > 0
-	// A user who changes the offsets may do so to write the lost rows again.
-	moved := func(s *State) bool { return f.tc.VoidBelow != nil && m.noted.Epoch < f.tc.VoidBelow(s.partition()) }
-	if json.Unmarshal(m.saved, m.noted) != nil || m.noted.Tables == nil || slices.ContainsFunc(f.States(), moved) {
-		m.noted = &notedMarks{Tables: map[string]int64{}}
-	}
+	m.saved, m.written = notes[marksNoteOf(f.tc.Task)], len(f.states) > 0
+	m.noted, m.others = f.parseMarks(m.saved), map[int]int64{}
+	m.noted.Tables = f.parseMarks(notes[marksNote]).Tables // only events change the tables, and task 0 notes that
 	m.noted.Epoch = f.tc.Epoch
+	for name, value := range notes {
+		task, err := strconv.Atoi(strings.TrimPrefix(name, marksNote+"/"))
+		if err == nil && name == marksNoteOf(task) && task != f.tc.Task {
+			m.others[task] = f.parseMarks(value).Target
+		}
+	}
 	return nil
+}
+
+func marksNoteOf(task int) string {
+	if task == 0 {
+		return marksNote
+	}
+	return marksNote + "/" + strconv.Itoa(task)
+}
+
+// parseMarks returns no marks for a note that is missing, damaged or void.
+func (f *Follower) parseMarks(note []byte) *notedMarks {
+	noted := &notedMarks{}
+	// A user who changes the offsets may do so to write the lost rows again.
+	moved := func(s *State) bool { return f.tc.VoidBelow != nil && noted.Epoch < f.tc.VoidBelow(s.partition()) }
+	if json.Unmarshal(note, noted) != nil || noted.Tables == nil || slices.ContainsFunc(f.States(), moved) {
+		return &notedMarks{Tables: map[string]int64{}}
+	}
+	return noted
 }
 
 func (f *Follower) saveMarks(ctx context.Context) error {
@@ -137,7 +171,7 @@ func (f *Follower) saveMarks(ctx context.Context) error {
 		return nil
 	}
 	f.marks.saved = nil // after an error, Kafka may have either value
-	err := f.tc.Notes.Save(ctx, connectors.Note{Name: marksNote, Value: value})
+	err := f.tc.Notes.Save(ctx, connectors.Note{Name: marksNoteOf(f.tc.Task), Value: value})
 	if err == nil {
 		f.marks.saved = value
 	}
@@ -148,6 +182,12 @@ func (f *Follower) saveMarks(ctx context.Context) error {
 func (f *Follower) confirmMark(ctx context.Context) error {
 	m := &f.marks
 	marker, ok := f.target.(Marker)
+	if tasks, marksTasks := f.target.(TaskMarker); marksTasks {
+		if err := m.confirmOthers(ctx, tasks); err != nil {
+			return err
+		}
+		marker = tasks.MarkerOf(f.tc.Task)
+	}
 	if !ok || m.noted.Target == 0 && !m.written {
 		return nil
 	}
@@ -164,6 +204,21 @@ func (f *Follower) confirmMark(ctx context.Context) error {
 		m.noted.Target, m.written = mark+1, false
 	}
 	return err
+}
+
+// confirmOthers checks the marks of other tasks, which may have ended before a restore.
+func (m *marks) confirmOthers(ctx context.Context, tasks TaskMarker) error {
+	for task, noted := range m.others {
+		mark, err := tasks.MarkerOf(task).ReadMark(ctx)
+		if err != nil {
+			return err
+		}
+		if mark < noted {
+			return errRestored("the target")
+		}
+		delete(m.others, task)
+	}
+	return nil
 }
 
 // confirmTables checks the marks of the tables, and replaces their notes in memory.

@@ -14,10 +14,12 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline/spread"
 )
 
 // A server ends a session asynchronously. The new owner waits for a moment, because it needs the
@@ -42,6 +44,19 @@ func OwnerOf(tc connectors.TaskContext) Owner {
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", tc.ClusterID, tc.Connector, tc.Task))
 	return Owner{task: binary.BigEndian.Uint64(sum[:]) >> 2, epoch: tc.Epoch, log: tc.Logger}
+}
+
+// Replaced returns the owners in whose name a task ends older sessions. The single task of a sink with
+// several sources also replaces the tasks over which these may have been spread.
+func Replaced(tc connectors.TaskContext) []Owner {
+	owners := []Owner{OwnerOf(tc)}
+	if tc.Tasks == 1 && tc.Config[connectors.StreamParallelKey] != "" {
+		sources := strings.Count(tc.Config["topics"], ",") + 1
+		for tc.Task = 1; tc.Task < min(sources, spread.TasksMax); tc.Task++ {
+			owners = append(owners, OwnerOf(tc))
+		}
+	}
+	return owners
 }
 
 // Query runs a statement outside a transaction, and returns its rows as text.

@@ -28,6 +28,7 @@ var (
 	forConnectors = []string{
 		"std", "other", "self", "connectors", "connectors/record", "connectors/configdef", "connectors/internal/...",
 		"internal/network/backoff", "internal/network/httpclient", "internal/network/dbaccess", "internal/verify/contract",
+		"internal/pipeline/spread",
 		"internal/pipeline/guard", "internal/api/recordfault", "internal/format/versioned", "internal/format/interval",
 		"internal/network/idle", "internal/function/exprcolumns", "internal/network/dbsession",
 	}
@@ -111,7 +112,7 @@ var rules = []rule{
 		why: "pipelines and comparisons know connectors only by contract, and also need the language of expressions",
 	},
 	{
-		from: []string{"internal/pipeline/control", "internal/pipeline/guard"},
+		from: []string{"internal/pipeline/control", "internal/pipeline/guard", "internal/pipeline/spread"},
 		allow: []string{
 			"std:bytes", "std:cmp", "std:crypto/sha256", "std:encoding/json", "std:fmt", "std:maps", "std:slices",
 			"std:strings", "std:time", "connectors", "connectors/record",

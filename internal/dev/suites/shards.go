@@ -15,8 +15,8 @@ var packageShards = []suite{
 			"internal/console": all, "internal/format/...": all, "internal/function/...": all,
 			"internal/host/...": all, "internal/migrate": all, "internal/network/...": all, "internal/node": all,
 			"internal/pipeline": all, "internal/pipeline/guard": all, "internal/pipeline/rewind": all,
-			"internal/pipeline/remask": all,
-			"internal/telemetry/...":   all, "internal/verify/contract": all, "internal/verify/derive": all,
+			"internal/pipeline/remask": all, "internal/pipeline/spread": all,
+			"internal/telemetry/...": all, "internal/verify/contract": all, "internal/verify/derive": all,
 			"internal/verify/pairing": all, "proto/...": all, "sdk/go/...": all,
 			"connectors": all, "connectors/configdef": all, "connectors/record": all, "connectors/transform/...": all,
 		},
@@ -225,8 +225,14 @@ var pipelineShards = []suite{
 		tests: selection{pipelinetest: `
 			TestTransactionsWithUnpublishedTables TestTransactionsWithCascadeIntoLoad
 			TestTransactionsWithCascadeIntoNewTable TestTransactionsFromBeforeAnEdit TestTransactionsDuringLoad
-			TestTransactionsBehindFailingStep TestTransactionsThatWait TestParallelWritesKeepTheSum
+			TestTransactionsBehindFailingStep TestTransactionsThatWait
 			TestContext TestContextOfLargeTransactions TestContextInMongoDB TestAuditedDeletesOfMongoDB`},
+	},
+	{
+		name: "parallel", subject: "many connections to a target, and shards over several tasks",
+		tests: selection{
+			pipelinetest: "TestParallelWritesKeepTheSum TestShardsSpreadOverTasks TestSlowShardDelaysOnlyItself",
+		},
 	},
 	{
 		name: "incidents", subject: "lost logs, restores, and the owners of tables",

@@ -1,0 +1,93 @@
+package pipeline
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/pipeline/spread"
+)
+
+// spreader changes the number of tasks of the targets that have several sources. As with a shared
+// load, the further tasks are not a part of the spec, and any change of the pipeline removes them.
+type spreader struct {
+	// policies are by the name of the sink.
+	policies map[string]*spread.Policy
+}
+
+// run stores the pipeline if a sink should have another number of tasks.
+func (s *spreader) run(ctx context.Context, service *Service, o observation) error {
+	next, wanted, policies := *o.Pipeline, map[string]int{}, map[string]*spread.Policy{}
+	next.Members = slices.Clone(next.Members)
+	for i, m := range next.Members {
+		if !m.hasSeveralSources() {
+			continue
+		}
+		if policies[m.Name] = s.policies[m.Name]; policies[m.Name] == nil {
+			policies[m.Name] = &spread.Policy{}
+		}
+		facts := o.spreadFacts(m, service.cluster.Workers())
+		if tasks := policies[m.Name].Wanted(facts, time.Now()); tasks != facts.Tasks {
+			next.Members[i], wanted[m.Name] = m.withTasks(tasks), tasks
+		}
+	}
+	s.policies = policies
+	if len(wanted) == 0 {
+		return nil
+	}
+	err := service.modify(ctx, o.Spec.Name, func(*Pipeline) error { return service.cluster.Store(ctx, &next, "") })
+	if err != nil {
+		return err
+	}
+	for name, tasks := range wanted {
+		policies[name].Note(tasks, time.Now())
+	}
+	return nil
+}
+
+func (o observation) spreadFacts(sink Member, workers int) spread.Facts {
+	tasks, _ := strconv.Atoi(sink.Config[config.TasksMax]) // a single task has none
+	facts := spread.Facts{
+		Sources: len(sink.inputs()), Workers: workers, Tasks: max(tasks, 1),
+		Runs: o.runs(sink) && !o.Changing() && !o.CutOver && !o.showsChangedValues(sink),
+	}
+	for _, task := range o.reports[sink.Name].Tasks {
+		facts.Reports = append(facts.Reports, spread.Report(task.Detail[spread.Detail]))
+	}
+	return facts
+}
+
+func (m Member) hasSeveralSources() bool { return m.Role == api.RoleTarget && len(m.inputs()) > 1 }
+
+// withTasks returns a sink with so many tasks. A worker of an earlier release would take further
+// tasks for helpers, and let the first one read all sources.
+func (m Member) withTasks(tasks int) Member {
+	const label = config.SpreadLabel + "=true"
+	m.Config = maps.Clone(m.Config)
+	labels := slices.DeleteFunc(splitList(m.Config[config.PlacementLabels]), func(l string) bool { return l == label })
+	delete(m.Config, config.TasksMax)
+	delete(m.Config, config.PlacementLabels)
+	if tasks > 1 {
+		m.Config[config.TasksMax], labels = strconv.Itoa(tasks), append(labels, label)
+	}
+	if len(labels) > 0 {
+		m.Config[config.PlacementLabels] = strings.Join(labels, ",")
+	}
+	return m
+}
+
+// canSpread reports whether the sinks of a class can take stream.parallel.
+func canSpread(class string) bool {
+	plugin, ok := connectors.Lookup(class)
+	if !ok || plugin.NewSink == nil {
+		return false
+	}
+	_, spreads := plugin.NewSink().(interface{ SpreadsSources() })
+	return spreads
+}

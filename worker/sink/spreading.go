@@ -1,0 +1,73 @@
+package sink
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/pipeline/spread"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+// sourceSpreader is a sink whose tasks can write the rows of different sources to the same tables. It
+// calls TaskContext.RequireSingleTask before any other change of what its tasks share.
+type sourceSpreader interface{ SpreadsSources() }
+
+// spreading tells the leader whether a sink with several sources needs a single task.
+type spreading struct {
+	deps runner.Deps
+	// isSpread means that other tasks read other sources, and maySpread that the sink allows that.
+	isSpread, maySpread bool
+	// requiredAt is when the task has last needed to be the only one, in Unix ns.
+	requiredAt atomic.Int64
+}
+
+func hasSeveralSources(d runner.Deps) bool { return d.Pipeline != "" && len(d.Settings.Topics) > 1 }
+
+// newSpreading leaves out sinks with steps or a rate limit, whose notes and limits belong to one task.
+func newSpreading(d runner.Deps, task connectors.SinkTask, hasSteps bool) *spreading {
+	_, spreads := task.(sourceSpreader)
+	isAllowed := d.Config[connectors.StreamParallelKey] == "true" && d.Config[config.MaxRecordsPerSecond] == ""
+	s := &spreading{deps: d, isSpread: hasSeveralSources(d) && d.Tasks > 1}
+	s.maySpread = hasSeveralSources(d) && spreads && isAllowed && !hasSteps
+	s.requiredAt.Store(time.Now().UnixNano())
+	d.Progress.Spread("")
+	return s
+}
+
+// requireSingleTask implements TaskContext.SingleTask.
+func (s *spreading) requireSingleTask(ctx context.Context) error {
+	if !s.isSpread {
+		s.requiredAt.Store(time.Now().UnixNano())
+		s.deps.Progress.Spread("")
+		return nil
+	}
+	s.deps.Logger.Info("the task waits until a single task takes over all sources")
+	s.deps.Progress.Spread(spread.Gather)
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// tend runs between two inputs. A held table needs the single task, because its catch-up repeats
+// table events, and a user's request to skip a row names no task. isStaged means that a restart would
+// repeat a large transaction.
+func (s *spreading) tend(ctx context.Context, tables *catalog, isStaged bool) error {
+	if !s.maySpread && !s.isSpread {
+		return nil
+	}
+	for t := range tables.holding {
+		if t.openHold() != nil {
+			return s.requireSingleTask(ctx)
+		}
+	}
+	switch isCalm := time.Since(time.Unix(0, s.requiredAt.Load())) >= spread.Calm; {
+	case s.isSpread:
+	case isCalm && !isStaged:
+		s.deps.Progress.Spread(spread.Ready)
+	default:
+		s.deps.Progress.Spread("")
+	}
+	return nil
+}
