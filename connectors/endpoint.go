@@ -174,6 +174,8 @@ type TargetEndpoint struct {
 	Types, Layouts bool
 	// Log means that the target appends all changes, and never alters or removes earlier rows.
 	Log bool
+	// Gathers means that the target's sink is a Gatherer. Set it if the sink runs in another program.
+	Gathers bool
 	// Events means that the target passes on changes, and keeps no copy of tables. It gets one
 	// message with a key for each change. With Effects, each message has a side effect, so by
 	// default the target gets only changes from the log.

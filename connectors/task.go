@@ -128,6 +128,8 @@ type SourceContext struct {
 	// Check returns the error with which the worker would refuse a record, so that the task can reject it
 	// at its sender. It is safe for concurrent use, and may be nil.
 	Check func(*record.Record) error
+	// Loads paces the reads of tables. It is nil outside a pipeline.
+	Loads LoadPacer
 }
 
 // Cluster is a Kafka cluster as a source sees it.

@@ -25,6 +25,7 @@ import (
 	"github.com/millrace/millrace/internal/format/tabular"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/node/workerplugins"
+	"github.com/millrace/millrace/internal/pipeline/pacing"
 	"github.com/millrace/millrace/internal/pipeline/remask"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/deadletter"
@@ -283,6 +284,7 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 	if p.Kind == connectors.KindSource {
 		s.AtLeastOnce, s.OffsetsEnd = v.String(config.ExactlyOnce) == "disabled", p.OffsetsEnd
 		s.Helpers, s.Readers, s.Protect = p.Helpers, v.List(config.StreamReaders), v.String(config.StreamProtect)
+		s.Lead = pacing.Limits{Time: v.Duration(config.LeadTime), Bytes: v.Int(config.LeadBytes)}
 		s.Stream = strings.TrimSpace(d.Config[connectors.StreamTopicKey])
 		switch v.String(config.Boundary) {
 		case config.BoundaryConnector:

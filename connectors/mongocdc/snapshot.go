@@ -1,6 +1,7 @@
 package mongocdc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -108,6 +109,7 @@ func (n *snapshot) patiently(ctx context.Context, c collection) error {
 type span struct {
 	seq    int
 	lo, hi bson.RawValue
+	ticket connectors.LoadTicket
 }
 
 // collection walks along _id and hands spans to readers, which read side by side; they are emitted in order, so that how far it is can be told by
@@ -135,21 +137,21 @@ func (n *snapshot) collection(ctx context.Context, c collection) error {
 	var size atomic.Int64 // of a document, about
 	g.Go(func() error {
 		for seq := 0; ; seq++ {
-			if err := n.ahead.Acquire(ctx, 1); err != nil {
+			ticket, limit, err := n.reserve(ctx, int(size.Load()))
+			if err != nil {
 				return err
 			}
-			limit := min(n.set.chunkDocs, 512)
-			if bytes := size.Load(); bytes > 0 {
-				limit = max(1, min(n.set.chunkDocs, int(chunkBytes/2/bytes)))
-			}
-			sp := span{seq: seq, lo: lo}
-			var err error
-			if sp.hi, err = kinds.bound(ctx, coll, lo, limit); err != nil {
+			release := func() {
+				ticket.Release()
 				n.ahead.Release(1)
+			}
+			sp := span{seq: seq, lo: lo, ticket: ticket}
+			if sp.hi, err = kinds.bound(ctx, coll, lo, limit); err != nil {
+				release()
 				return err
 			}
 			g.Go(func() error {
-				defer n.ahead.Release(1)
+				defer release()
 				return n.span(ctx, coll, c, kinds, sp, limit, &size)
 			})
 			if sp.hi.Type == 0 {
@@ -159,6 +161,24 @@ func (n *snapshot) collection(ctx context.Context, c collection) error {
 		}
 	})
 	return g.Wait()
+}
+
+// reserve waits for a ticket and a slot, and returns the number of documents for the next span.
+// docBytes is 0 until a document has been read.
+func (n *snapshot) reserve(ctx context.Context, docBytes int) (connectors.LoadTicket, int, error) {
+	limit := min(n.set.chunkDocs, 512)
+	if docBytes > 0 {
+		limit = max(1, min(n.set.chunkDocs, chunkBytes/2/docBytes))
+	}
+	ticket, limit, err := n.pace.ReserveRows(ctx, limit, cmp.Or(docBytes, cdc.ColdRowBytes))
+	if err != nil {
+		return nil, 0, err
+	}
+	if err := n.ahead.Acquire(ctx, 1); err != nil {
+		ticket.Release()
+		return nil, 0, err
+	}
+	return ticket, limit, nil
 }
 
 // bound is the _id of the last document of so many behind lo; none when there are fewer.
@@ -283,6 +303,7 @@ func (n *snapshot) span(ctx context.Context, coll *mongo.Collection, c collectio
 			}
 		}
 		count := len(k.docs)
+		k.ticket, k.bytes = sp.ticket, bytes
 		if k.at, err = n.now(ctx); err != nil {
 			return err
 		}

@@ -185,7 +185,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	}
 	t.stream = st
 	n := &snapshot{set: s, client: t.client, s: st, ahead: semaphore.NewWeighted(int64(2 * s.threads))}
-	n.pace = cdc.NewPace(s.rate)
+	n.pace = cdc.NewPace(s.rate, tc.Loads)
 	read := func(ctx context.Context) error {
 		if p.snapshot {
 			if err := n.initial(ctx, todo); err != nil {

@@ -261,11 +261,16 @@ func (s *settings) topic(c collection) string {
 }
 
 // send hands a batch on with the position that is now.
-func (s *stream) send(ctx context.Context, records []record.Record) (err error) {
+func (s *stream) send(ctx context.Context, records []record.Record) error {
+	return s.sendWith(ctx, records, nil)
+}
+
+// sendWith is send for a batch with a connectors.Batch.Durable.
+func (s *stream) sendWith(ctx context.Context, records []record.Record, durable func()) (err error) {
 	p := position{mark: s.at, captured: s.set.filter.Text, scope: s.set.filter.scopeText(), copies: s.copiesText}
 	s.snap.describe(&p)
 	b := &connectors.Batch{Records: records, Offset: connectors.Offset{Partition: s.set.partition(), Position: p.encode()}, Release: func() {}}
-	b.Within = s.within && s.set.stream
+	b.Within, b.Durable = s.within && s.set.stream, durable
 	if b.Notes, err = s.told.notes(); err != nil {
 		return err
 	}
@@ -306,6 +311,9 @@ type chunk struct {
 	seq     int
 	touched map[string]bool // documents that the stream has told of meanwhile; true: of some of their fields only
 	docs    []bson.Raw
+	// ticket is charged with bytes, the size of docs. It is nil if the chunk has none.
+	ticket  connectors.LoadTicket
+	bytes   int
 	at      place // the server's time after it was read
 	after   bson.RawValue
 	cut     bool // it has grown too big: what is behind after follows under the same number
@@ -423,7 +431,11 @@ func (s *stream) emitChunk(ctx context.Context, k *chunk) error {
 	}
 	n.rows.Add(int64(len(docs)))
 	k.docs = nil
-	if err := s.send(ctx, records); err != nil {
+	var durable func()
+	if len(docs) > 0 {
+		durable = k.ticket.Send(k.bytes)
+	}
+	if err := s.sendWith(ctx, records, durable); err != nil {
 		return err
 	}
 	close(k.emitted)

@@ -185,7 +185,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	p.Stored = state
 	st.ends.Resume(st.skipping && !st.foreign)
 	st.snap = snapshot.New(snapshot.Options{
-		Threads: s.Threads, ChunkRows: s.ChunkRows, RowsPerSecond: s.RowsPerSecond,
+		Threads: s.Threads, ChunkRows: s.ChunkRows, RowsPerSecond: s.RowsPerSecond, Loads: tc.Loads,
 		Only: s.SnapshotMode == cdc.InitialOnly, Logger: tc.Logger, Findings: tc.SetFindings, Mark: tc.MarkTables,
 	}, st, p.Stored, st.snapshotConn)
 	if err := st.snap.Share(ctx, tc, literal); err != nil {

@@ -371,7 +371,7 @@ func (s *stream) send(ctx context.Context, b *cdc.Batch, p *position, own bool) 
 	}
 	batch := &connectors.Batch{
 		Records: b.Records, Offset: connectors.Offset{Partition: s.set.Partition(), Position: p.encode()},
-		Notes: append(notes, described...), Within: within, Release: b.Release, State: b.State,
+		Notes: append(notes, described...), Within: within, Release: b.Release, State: b.State, Durable: b.Durable,
 	}
 	return s.out.Send(ctx, batch)
 }

@@ -343,6 +343,7 @@ func (s *stream) send(ctx context.Context, b *cdc.Batch, p *position, own bool) 
 		Within:  s.ends.Within(s.inTxn, s.skipping),
 		Release: b.Release,
 		State:   b.State,
+		Durable: b.Durable,
 	}
 	if own {
 		s.batch = cdc.NewBatch()

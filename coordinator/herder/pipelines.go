@@ -144,7 +144,8 @@ func (c pipelineCluster) Store(ctx context.Context, p *pipeline.Pipeline, detail
 	}
 	stored := &commandv1.Pipeline{Name: p.Spec.Name, Spec: spec, Id: p.ID}
 	put := &commandv1.PutPipeline{Pipeline: stored, ExpectedIndex: p.Index, Detail: detail}
-	for _, m := range p.Members {
+	members, _ := p.WithReaders()
+	for _, m := range members {
 		stored.Members = append(stored.Members, &commandv1.PipelineMember{Connector: m.Name, Role: m.Role, Part: m.Part})
 		connector := &commandv1.PutConnector{Name: m.Name, Config: m.Config, InitialState: m.State}
 		put.Connectors = append(put.Connectors, connector)

@@ -25,6 +25,12 @@ const (
 	ParkRows          = "errors.park.rows"
 )
 
+// The keys that bound the lead of a pipeline's loads.
+const (
+	LeadTime  = "snapshot.max.lead.ms"
+	LeadBytes = "snapshot.max.lead.bytes"
+)
+
 func streamKeys(kind connectors.Kind) []configdef.Key {
 	keys := []configdef.Key{
 		{
@@ -50,8 +56,15 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 			Doc: "Pipelines set this key for protect. A row waits if the steps leave a value of these columns in it.",
 		}, configdef.Key{
 			Name: StreamReaders, Type: configdef.List, Default: "",
-			Doc: "Pipelines set this key to the connectors that read the stream topic. A load stays only a few " +
-				"seconds ahead of the fastest of them, so that changes do not wait behind it.",
+			Doc: "Pipelines set this key to the routes from the stream topic to their sinks, which pace the loads.",
+		}, configdef.Key{
+			Name: LeadTime, Type: configdef.Int, Default: "1000", HasMin: true,
+			Doc: "In a pipeline: how long in ms a load, reload or repair may delay changes. The load follows the " +
+				"slowest target that makes progress. 0: only " + LeadBytes + " applies.",
+		}, configdef.Key{
+			Name: LeadBytes, Type: configdef.Long, Default: "4294967296", HasMin: true, Min: 1 << 20,
+			Doc: "In a pipeline: how many bytes of loaded rows may wait in Kafka for a target, before compression. " +
+				"The load then waits, also for the other targets.",
 		})
 	}
 	if kind == connectors.KindTransform {

@@ -129,7 +129,6 @@ func (s *Service) Put(ctx context.Context, spec api.PipelineSpec, createOnly boo
 		return nil, err
 	}
 	c.shareLoad(plan, s.cluster.Workers(), s.queueingMembers(c.next)...)
-	c.paceLoad(plan)
 	if err := c.createSchemas(ctx); err != nil {
 		return nil, err
 	}

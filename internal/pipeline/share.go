@@ -52,27 +52,6 @@ func (c *change) shareLoad(plan *api.PipelinePlan, workers int, queueing ...stri
 	}
 }
 
-// paceLoad tells the sources of a large load their readers.
-func (c *change) paceLoad(plan *api.PipelinePlan) {
-	var rows int64
-	for _, t := range plan.Tables {
-		if slices.ContainsFunc(t.Copies, func(copied api.PlannedCopy) bool { return copied.Load }) {
-			rows += t.Rows
-		}
-	}
-	for _, source := range c.next.With(api.RoleSource) {
-		var readers []string
-		for _, m := range c.next.Members {
-			if slices.Contains(m.inputs(), source.Topic()) {
-				readers = append(readers, m.Name)
-			}
-		}
-		if rows >= sharedRowsMin && source.hasHelpers() {
-			source.Config[config.StreamReaders] = strings.Join(readers, ",")
-		}
-	}
-}
-
 // hasHelpers reports whether the further tasks of a connector only help with loads.
 func (m Member) hasHelpers() bool {
 	plugin, ok := connectors.Lookup(m.Config[config.ConnectorClass])

@@ -24,7 +24,6 @@ func shared(t *testing.T, source, target string, rows int64, workers int) *Pipel
 		{Source: "source", Rows: rows, Copies: []api.PlannedCopy{{Target: "target", Load: true}}},
 	}}
 	c.shareLoad(plan, workers)
-	c.paceLoad(plan)
 	return c.next
 }
 
@@ -37,23 +36,20 @@ func TestLargeLoadsGetTasks(t *testing.T) {
 		workers        int
 		want           string
 	}{
-		{from, to, 1e6, 3, "3 3 paced"},
-		{from, to, 1e6, 9, "4 4 paced"},
-		{from, to, 1e6, 1, "paced"},
+		{from, to, 1e6, 3, "3 3"},
+		{from, to, 1e6, 9, "4 4"},
+		{from, to, 1e6, 1, ""},
 		{from, to, 1e3, 3, ""},
 		{from + "?tasks.max=8", to, 1e3, 3, "8 8"},
-		{from + "?tasks.max=1", to, 1e6, 3, "1 paced"},
-		{from, to + ", shape: history", 1e6, 3, "3 paced"},
-		{from, `url: "clickhouse://u@c/d"`, 1e6, 3, "3 3 paced"},
-		{from, `url: "clickhouse://u@c/d", config: {errors.tolerance: all}`, 1e6, 3, "3 paced"},
-		{from, `url: "mongodb://u@c/d"`, 1e6, 3, "3 paced"},
+		{from + "?tasks.max=1", to, 1e6, 3, "1"},
+		{from, to + ", shape: history", 1e6, 3, "3"},
+		{from, `url: "clickhouse://u@c/d"`, 1e6, 3, "3 3"},
+		{from, `url: "clickhouse://u@c/d", config: {errors.tolerance: all}`, 1e6, 3, "3"},
+		{from, `url: "mongodb://u@c/d"`, 1e6, 3, "3"},
 	} {
 		p, got := shared(t, x.source, x.target, x.rows, x.workers), ""
 		for _, m := range p.Members {
 			got += " " + m.Config[config.TasksMax]
-		}
-		if p.Members[0].Config[config.StreamReaders] == p.Members[1].Name {
-			got += " paced"
 		}
 		if got = strings.Join(strings.Fields(got), " "); got != x.want {
 			t.Errorf("%+v: %q", x, got)

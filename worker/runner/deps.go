@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/internal/function/hosting"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline/pacing"
 	"github.com/millrace/millrace/internal/pipeline/remask"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/deadletter"
@@ -35,8 +36,9 @@ type Settings struct {
 	Whole bool
 	// Stream is a source's stream topic; empty: each table has its own topic.
 	Stream string
-	// Readers are the connectors that read Stream.
+	// Readers are the routes from Stream to its sinks, and Lead bounds a load's lead on them.
 	Readers []string
+	Lead    pacing.Limits
 	// AtLeastOnce has a source write without transactions.
 	AtLeastOnce bool
 	// Topics or TopicsRegex are the input of sinks and transforms.

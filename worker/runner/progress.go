@@ -55,6 +55,9 @@ type Progress struct {
 	streams       *clusterv1.StreamProgress
 	gap           *clusterv1.Gap
 	missedDeletes map[string]int64
+	// loadWait is the last reason why a load had to wait, at loadWaitAt.
+	loadWait   *clusterv1.LoadWait
+	loadWaitAt time.Time
 	// measure measures the lag or a source's details without an attempt. An attempt sets it.
 	measure func(context.Context) error
 	// notices are what the connector warned of when it opened.
@@ -212,6 +215,16 @@ func (p *Progress) Suspended(records, sinceMS int64) {
 	p.held.Store(records)
 }
 
+// loadWaitAge is how long the progress shows a wait. A waiting load repeats it each second.
+const loadWaitAge = 2 * time.Second
+
+// LoadWaits notes why a source's load has to wait now. The caller must not modify w afterwards.
+func (p *Progress) LoadWaits(w *clusterv1.LoadWait) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.loadWait, p.loadWaitAt = w, time.Now()
+}
+
 // LastCommit is when the task last committed, and before its first commit here since when it has had input: one whose target is down from the start is behind, too.
 // In ms since the Unix epoch; 0: neither.
 func (p *Progress) LastCommit() int64 { return cmp.Or(p.commit.Load(), p.waits.Load()) }
@@ -304,6 +317,9 @@ func (p *Progress) Message() *clusterv1.Progress {
 		m.LagRecords, m.LagMs = max(0, m.LagRecords)+held, max(m.LagMs, time.Now().UnixMilli()-p.heldSince.Load())
 	}
 	m.Streams, m.Gap, m.MissedDeletes = p.streams, p.gap, p.missedDeletes
+	if time.Since(p.loadWaitAt) < loadWaitAge {
+		m.LoadWait = p.loadWait
+	}
 	m.AddLegacyDetail()
 	m.Topics, m.TopicsSince = slices.Sorted(maps.Keys(p.topics)), p.since
 	return m

@@ -245,6 +245,7 @@ type loop struct {
 	requests requests
 	saved    *savedRows // nil: the sink is no pipeline's, or a target of events
 	sharing  sharing
+	loadAcks loadAcks
 	flow     *flow    // nil: the sink makes no calls
 	courier  *courier // nil: the sink is no target of events, or runs a function
 	// spreading is that of the sources over several tasks.
@@ -406,6 +407,7 @@ func (l *loop) turn(ctx, reading context.Context) (*input, error) {
 
 // observe shows an input of the normal reading to the catalog.
 func (l *loop) observe(ctx context.Context, in *input) error {
+	l.loadAcks.observe(in)
 	if in.seams != nil {
 		return l.tables.observe(ctx, in)
 	}
@@ -433,6 +435,9 @@ func (l *loop) process(ctx context.Context, in *input) error {
 // commitAfter is how old the group's offsets may be after an input. A target with offsets of its own does not depend
 // on them, so it waits for the broker less often while records flow.
 func (l *loop) commitAfter(in *input) time.Duration {
+	if after, isLoading := l.loadAcks.after(in, l.last); isLoading {
+		return after
+	}
 	if l.own != nil && (len(in.msgs) > 0 || runner.Lag(in.passed) > 0) {
 		return time.Second
 	}

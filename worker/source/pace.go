@@ -1,109 +1,226 @@
 package source
 
 import (
-	"cmp"
 	"context"
-	"slices"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
-	"github.com/millrace/millrace/worker/pipe"
+	"github.com/millrace/millrace/internal/pipeline/pacing"
+	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/runner"
 )
 
-// A change waits behind the loaded rows that its reader has not written yet. So a load stays only a few
-// seconds ahead of the stream's fastest reader. It never waits for a reader that makes no progress.
 const (
-	// leadTime is the work that the load may leave for the reader, and leadMin the least lead in offsets.
-	leadTime = 4 * time.Second
-	leadMin  = 4096
-	// paceEvery spaces the looks at the offsets.
-	paceEvery = 500 * time.Millisecond
-	// paceWaitMax bounds one wait, so that task 0 does not take a waiting helper for dead.
-	paceWaitMax = 5 * time.Second
-	// A load that is queueLeadMax rows ahead of a slow step waits up to queueWaitMax after each batch.
-	// A longer wait would delay the log, which comes through the same polls.
+	// lookEvery spaces the reads of Kafka's offsets during a load, and stalledLookEvery while no sink moves.
+	lookEvery, stalledLookEvery = 25 * time.Millisecond, time.Second
+	lookTimeout                 = 10 * time.Second
+	// A load that is queueLeadMax rows ahead of a slow step waits up to queueWaitMax before each chunk.
+	// A longer wait would hold up the loads of other tables.
 	queueLeadMax, queueWaitMax = 100_000, time.Second
 )
 
-// pacer compares the end of the stream topic with its readers' offsets.
-type pacer struct {
-	looked time.Time
-	// moves has the first looks at each reader's latest offsets, oldest first.
-	moves map[string][]sighting
+var leadsNote = map[string]any{"note": "load.leads"}
+
+// loadPacer implements connectors.LoadPacer: it runs a pacing.Pacer with the clock and Kafka's offsets.
+// It is safe for concurrent use. A nil loadPacer paces nothing.
+type loadPacer struct {
+	deps  runner.Deps
+	admin *kafka.Admin
+	// queued is the number of rows that wait for a slow step.
+	queued atomic.Int64
+	// wake has room for one signal that watch has work.
+	wake chan struct{}
+
+	mu    sync.Mutex // guards the rest
+	pacer *pacing.Pacer
+	// changed is closed and replaced when a waiting request may succeed.
+	changed chan struct{}
+	// stored has the leads of the last note.
+	stored map[string]pacing.Lead
 }
 
-type sighting struct {
-	at     time.Time
-	offset int64
-}
-
-// isAhead notes the readers' offsets, and reports whether all that make progress are far behind.
-func (p *pacer) isAhead(now time.Time, end int64, offsets map[string]int64) (ahead bool) {
-	if p.moves == nil {
-		p.moves = map[string][]sighting{}
+// newLoadPacer returns nil outside a pipeline, and for a helper, whose chunks task 0 orders.
+func newLoadPacer(ctx context.Context, d runner.Deps, admin *kafka.Admin) (*loadPacer, error) {
+	if d.Settings.Stream == "" || len(d.Settings.Readers) == 0 || d.Task > 0 {
+		return nil, nil
 	}
-	near := false
-	for reader, offset := range offsets {
-		moves := p.moves[reader]
-		if len(moves) == 0 || moves[len(moves)-1].offset != offset {
-			moves = append(moves, sighting{now, offset})
+	var routes []pacing.Route
+	for _, text := range d.Settings.Readers {
+		route, err := pacing.ParseRoute(d.Settings.Stream, text)
+		if err != nil {
+			return nil, err
 		}
-		for len(moves) > 1 && now.Sub(moves[0].at) > leadTime {
-			moves = moves[1:]
-		}
-		p.moves[reader] = moves
-		if done := offset - moves[0].offset; end-offset <= max(leadMin, done) {
-			near = true
-		} else if done > 0 {
-			ahead = true
-		}
+		routes = append(routes, route)
 	}
-	return ahead && !near
+	p := &loadPacer{deps: d, admin: admin, wake: make(chan struct{}, 1), changed: make(chan struct{})}
+	note, err := d.Offsets.Read(ctx, d.Kafka, admin, d.OffsetsTopic, d.Connector, leadsNote)
+	if text, ok := note["sinks"].(string); ok {
+		err = json.Unmarshal([]byte(text), &p.stored)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot read how far the load is ahead of its sinks: %w", err)
+	}
+	p.pacer = pacing.New(d.Settings.Lead, routes, p.stored, time.Now())
+	return p, nil
 }
 
-// hasLoadedRows reports whether a bundle has rows of a snapshot.
-func (b *bundle) hasLoadedRows() bool {
-	return slices.ContainsFunc(b.msgs, func(m kafka.Message) bool {
-		return tableevent.Has(m.Headers, tableevent.SnapshotHeader)
+// forConnector returns the pacer as an interface, which must be nil without one.
+func (p *loadPacer) forConnector() connectors.LoadPacer {
+	if p == nil {
+		return nil
+	}
+	return p
+}
+
+func (p *loadPacer) setQueued(rows int64) {
+	if p != nil {
+		p.queued.Store(rows)
+	}
+}
+
+// Reserve implements connectors.LoadPacer.
+func (p *loadPacer) Reserve(ctx context.Context, r connectors.LoadRequest) (connectors.LoadTicket, error) {
+	began := time.Now()
+	for p.queued.Load() > queueLeadMax && time.Since(began) < queueWaitMax {
+		if err := backoff.Sleep(ctx, queueWaitMax/10); err != nil {
+			return nil, err
+		}
+	}
+	for {
+		ticket, wait, changed := p.try(r)
+		if ticket != nil {
+			return ticket, nil
+		}
+		isStuck := wait.IsStalled || wait.Reader == "" || p.deps.Gate.Paused()
+		if r.Patience > 0 && time.Since(began) > r.Patience && isStuck {
+			return nil, connectors.ErrLoadStalled
+		}
+		select {
+		case <-changed:
+		case <-time.After(stalledLookEvery):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// try returns a ticket. Otherwise it reports the wait, and returns a channel that is closed when
+// another try may succeed.
+func (p *loadPacer) try(r connectors.LoadRequest) (*loadTicket, pacing.Wait, <-chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	ticket, wait := p.pacer.Reserve(time.Now(), pacing.Request{Bytes: int64(r.Bytes), HoldsLog: r.HoldsLog})
+	if ticket != nil {
+		return &loadTicket{p, ticket}, wait, nil
+	}
+	p.deps.Progress.LoadWaits(&clusterv1.LoadWait{
+		Sink: wait.Sink, Reader: wait.Reader, LeadBytes: wait.Bytes, IsFull: wait.IsFull, IsStalled: wait.IsStalled,
 	})
+	return nil, wait, p.changed
 }
 
-// pace waits while the load is too far ahead. It only costs speed if Kafka does not answer.
-func (l *loop) pace(ctx context.Context) {
-	if time.Since(l.pacer.looked) < paceEvery {
+// update changes the pacer, and wakes the waiting requests.
+func (p *loadPacer) update(change func(*pacing.Pacer)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	change(p.pacer)
+	close(p.changed)
+	p.changed = make(chan struct{})
+}
+
+// watch reads Kafka's offsets while a sink lacks loaded rows, until ctx ends.
+func (p *loadPacer) watch(ctx context.Context) {
+	for p != nil && ctx.Err() == nil {
+		p.mu.Lock()
+		hops, areAllStalled := p.pacer.Watched(time.Now())
+		p.mu.Unlock()
+		if len(hops) == 0 {
+			select {
+			case <-p.wake:
+			case <-ctx.Done():
+			}
+			continue
+		}
+		look, err := p.look(ctx, hops)
+		if err != nil && ctx.Err() == nil {
+			p.deps.Logger.Debug("cannot read the offsets of the sinks", "err", err)
+		}
+		p.update(func(pacer *pacing.Pacer) { pacer.Observe(time.Now(), look) })
+		pause := lookEvery
+		if areAllStalled || err != nil {
+			pause = stalledLookEvery
+		}
+		_ = backoff.Sleep(ctx, pause) // the loop ends with ctx
+	}
+}
+
+// look reads the offsets that it can, and returns the last error.
+func (p *loadPacer) look(ctx context.Context, hops []pacing.Hop) (look pacing.Look, failed error) {
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	look = pacing.Look{Began: time.Now(), Offsets: map[pacing.Hop]int64{}, Ends: map[string]int64{}}
+	topics := map[string]bool{}
+	for _, hop := range hops {
+		topics[hop.Topic] = true
+		offsets, err := p.admin.GroupOffsets(ctx, p.deps.Kafka.Names.Group(hop.Reader, ""))
+		if err != nil {
+			failed = err
+		} else if offset, ok := offsets[kafka.TopicPartition{Topic: hop.Topic}]; ok {
+			look.Offsets[hop] = offset
+		}
+	}
+	for topic := range topics {
+		if ends, err := p.admin.ListOffsets(ctx, topic, kafka.Latest); err != nil {
+			failed = err
+		} else {
+			look.Ends[topic] = ends[kafka.TopicPartition{Topic: topic}]
+		}
+	}
+	return look, failed
+}
+
+// storeLeads adds a note to a bundle if a sink's lead has changed much since the last one.
+func (p *loadPacer) storeLeads(b *bundle) {
+	if p == nil {
 		return
 	}
-	defer l.Live.Enter(runner.WaitLimit)()
-	ctx, cancel := context.WithTimeout(ctx, paceWaitMax)
-	defer cancel()
-	defer func() { l.pacer.looked = time.Now() }()
-	tp := kafka.TopicPartition{Topic: l.Settings.Stream}
-	for {
-		ends, err := l.admin.ListOffsets(ctx, tp.Topic, kafka.Latest)
-		if err != nil || ends[tp] <= leadMin {
-			return
-		}
-		offsets := map[string]int64{}
-		for _, reader := range l.Settings.Readers {
-			if stored, err := l.admin.GroupOffsets(ctx, l.Kafka.Names.Group(reader, "")); err == nil && len(stored) > 0 {
-				offsets[reader] = stored[tp]
-			}
-		}
-		if !l.pacer.isAhead(time.Now(), ends[tp], offsets) || backoff.Sleep(ctx, paceEvery) != nil {
-			return
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	leads, step := p.pacer.Leads(), max(1, p.deps.Settings.Lead.Bytes/pacing.StoredSteps)
+	if maps.EqualFunc(leads, p.stored, func(a, b pacing.Lead) bool { return a.Bytes/step == b.Bytes/step }) {
+		return
+	}
+	p.stored = leads
+	text, _ := json.Marshal(leads) // strings and numbers always encode
+	note := connectors.Offset{Partition: leadsNote, Position: map[string]any{"sinks": string(text)}}
+	b.notes = append([]connectors.Offset{note}, b.notes...)
+}
+
+// loadTicket implements connectors.LoadTicket.
+type loadTicket struct {
+	p      *loadPacer
+	ticket *pacing.Ticket
+}
+
+func (t *loadTicket) Bytes() int { return int(t.ticket.Bytes) }
+
+func (t *loadTicket) Send(bytes int) (durable func()) {
+	var id pacing.BatchID
+	t.p.update(func(pacer *pacing.Pacer) { id = pacer.Send(t.ticket, int64(bytes)) })
+	return func() {
+		t.p.update(func(pacer *pacing.Pacer) { pacer.Commit(time.Now(), id) })
+		select {
+		case t.p.wake <- struct{}{}:
+		default:
 		}
 	}
 }
 
-// paceQueue slows a load whose rows queue for a step, so that Kafka need not hold the whole table.
-func (l *loop) paceQueue(ctx context.Context, out chan<- *bundle) error {
-	for began := time.Now(); l.parking.Backlog() > queueLeadMax && time.Since(began) < queueWaitMax; {
-		if err := cmp.Or(l.retryParked(ctx, out), backoff.Sleep(ctx, pipe.AdvanceEvery)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+func (t *loadTicket) Release() { t.p.update(func(pacer *pacing.Pacer) { pacer.Release(t.ticket) }) }

@@ -106,6 +106,10 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 	if parking != nil {
 		parking.Steps = inline
 	}
+	pacer, err := newLoadPacer(ctx, d, admin)
+	if err != nil {
+		return err
+	}
 	kept := newState(d.Settings.ParkSecret)
 	defer kept.close()
 	opened, err := d.AwaitServer(ctx)
@@ -128,7 +132,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 		}
 		return task.Open(ctx, connectors.SourceContext{
 			TaskContext: tc, Cluster: topics, Whole: d.Settings.Whole || stream != nil,
-			Offset: stored.of, Peers: peersOf(d, admin), State: kept.opener(d, admin),
+			Offset: stored.of, Peers: peersOf(d, admin), State: kept.opener(d, admin), Loads: pacer.forConnector(),
 		})
 	}); err != nil {
 		return err
@@ -145,6 +149,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 		lostLog:  lost,
 		marker:   marks,
 		parking:  parking,
+		pacer:    pacer,
 		enc:      enc,
 		group:    grouper(enc),
 		dead:     dead,
@@ -190,6 +195,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 	}))
 	g.Go(runner.Guard(d.Logger, func() error { return l.watchBacklog(run) }))
 	g.Go(runner.Guard(d.Logger, func() error { stored.tellAnew(run); return nil }))
+	g.Go(runner.Guard(d.Logger, func() error { pacer.watch(run); return nil }))
 	inline.Run(run, g)
 	err = g.Wait()
 	if failed != nil {
@@ -226,7 +232,7 @@ type loop struct {
 	bundles chan *bundle // to use again
 	blocks  chan []byte
 	shared  shared        // owned by poll
-	pacer   pacer         // owned by poll
+	pacer   *loadPacer    // nil: loads are not paced
 	buried  bool          // the dead letter queue is there; owned by poll
 	book    *ledger.Book  // nil: the task keeps no ledger; owned by commitAll
 	polls   atomic.Uint64 // batches that came
@@ -276,6 +282,7 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 			if err := l.retryParked(ctx, out); err != nil {
 				return err
 			}
+			l.pacer.setQueued(l.parking.Backlog())
 		}
 		if deadline, _ := slice.Deadline(); slice.Err() != nil || time.Until(deadline) > l.pollSlice() {
 			end()
@@ -311,7 +318,7 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 			return err
 		}
 		b, err := l.convert(ctx, batch)
-		isLoad := err == nil && l.parking.Busy() && !within && b.hasLoadedRows()
+		isUnpaced := err == nil && l.pacer != nil && batch.Durable == nil && !within && b.hasLoadedRows()
 		if err == nil {
 			err = l.through(ctx, b)
 		}
@@ -327,15 +334,13 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 		if err := l.stream.markCommit(ctx, b, l.parking); err != nil {
 			return err
 		}
-		queuesLoad := isLoad && !b.hasLoadedRows()
-		loads := len(l.Settings.Readers) > 0 && !within && b.hasLoadedRows()
+		l.pacer.storeLeads(b)
+		bytes := b.bytes
 		if err := l.enqueue(ctx, b, out); err != nil {
 			return err
 		}
-		if loads {
-			l.pace(ctx)
-		} else if queuesLoad {
-			if err := l.paceQueue(ctx, out); err != nil {
+		if isUnpaced {
+			if err := l.chargeUnpaced(ctx, bytes, out); err != nil {
 				return err
 			}
 		}

@@ -60,6 +60,8 @@ type Batch struct {
 	// connectors.Batch.State.
 	Followed int
 	State    []connectors.StateEntry
+	// Durable is connectors.Batch.Durable.
+	Durable func()
 }
 
 // DatumBytes and EventBytes are what a row takes beside its text and bytes: for each column, and as a whole.
@@ -88,8 +90,18 @@ func (b *Batch) Release() {
 	b.Keys.reset()
 	b.Datums.reset()
 	b.Bytes.reset()
-	b.Size, b.Followed, b.State = 0, 0, nil
+	b.Size, b.Followed, b.State, b.Durable = 0, 0, nil, nil
 	batchPool.Put(b)
+}
+
+// SentBytes returns about how many bytes the rows of a batch with the given Size take in messages.
+func SentBytes(rows, size int) int { return max(size-rows*EventBytes, rows*DatumBytes) }
+
+// Charge counts the batch against a ticket. Call it just before the batch is sent.
+func (b *Batch) Charge(ticket connectors.LoadTicket) {
+	if len(b.Records) > 0 {
+		b.Durable = ticket.Send(SentBytes(len(b.Records), b.Size))
+	}
 }
 
 // CopyBytes copies p into the batch.

@@ -49,7 +49,7 @@ func init() {
 		Target: &connectors.TargetEndpoint{
 			Config: pipelineConfig, Shapes: endpoint.AllShapes, Qualified: endpoint.SchemaName, AlwaysQualified: true,
 			Schemas: true, NestedSchemas: true, DefaultSchema: "default", Purposes: endpoint.ForAnalytics,
-			Types: true, Layouts: true,
+			Types: true, Layouts: true, Gathers: true,
 			Locate: func(_ *connectors.Address, config map[string]string, name string) string {
 				return config[warehouse] + " " + name
 			},

@@ -126,6 +126,11 @@ var rules = []rule{
 		why:   "I3: the order of parallel writes is a pure function, which the simulation runs without servers",
 	},
 	{
+		from:  []string{"internal/pipeline/pacing"},
+		allow: []string{"std:fmt", "std:slices", "std:strconv", "std:strings", "std:time"},
+		why:   "the pace of loads is a pure function, which a simulation runs against slow and distant sinks",
+	},
+	{
 		from: []string{"..."}, except: []string{"internal/verify/connectorcheck"}, deny: []string{"internal/verify/erase"},
 		why: "I10: only the gate in connectors/internal/follow changes the rows of a pipeline's copy; " +
 			"erase serves the command with which a user repairs the table of a single connector",

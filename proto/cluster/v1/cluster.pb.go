@@ -3856,6 +3856,10 @@ type Progress struct {
 	FunctionLoad *FunctionLoad `protobuf:"bytes,80,opt,name=function_load,json=functionLoad,proto3" json:"function_load,omitempty"`
 	// The tables whose changes wait for a step of this task, in memory or in the topic of parked changes.
 	WaitingTables []*WaitingTable `protobuf:"bytes,81,rep,name=waiting_tables,json=waitingTables,proto3" json:"waiting_tables,omitempty"`
+	// Set while a source's load waits for its sinks.
+	LoadWait *LoadWait `protobuf:"bytes,90,opt,name=load_wait,json=loadWait,proto3" json:"load_wait,omitempty"`
+	// The task's last few seconds.
+	RecentWork    *RecentWork `protobuf:"bytes,91,opt,name=recent_work,json=recentWork,proto3" json:"recent_work,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4086,6 +4090,214 @@ func (x *Progress) GetWaitingTables() []*WaitingTable {
 	return nil
 }
 
+func (x *Progress) GetLoadWait() *LoadWait {
+	if x != nil {
+		return x.LoadWait
+	}
+	return nil
+}
+
+func (x *Progress) GetRecentWork() *RecentWork {
+	if x != nil {
+		return x.RecentWork
+	}
+	return nil
+}
+
+// LoadWait is the reason why a load waits; see pacing.Wait.
+type LoadWait struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sink          string                 `protobuf:"bytes,1,opt,name=sink,proto3" json:"sink,omitempty"`
+	Reader        string                 `protobuf:"bytes,2,opt,name=reader,proto3" json:"reader,omitempty"`
+	LeadBytes     int64                  `protobuf:"varint,3,opt,name=lead_bytes,json=leadBytes,proto3" json:"lead_bytes,omitempty"`
+	IsFull        bool                   `protobuf:"varint,4,opt,name=is_full,json=isFull,proto3" json:"is_full,omitempty"`
+	IsStalled     bool                   `protobuf:"varint,5,opt,name=is_stalled,json=isStalled,proto3" json:"is_stalled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoadWait) Reset() {
+	*x = LoadWait{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoadWait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoadWait) ProtoMessage() {}
+
+func (x *LoadWait) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoadWait.ProtoReflect.Descriptor instead.
+func (*LoadWait) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *LoadWait) GetSink() string {
+	if x != nil {
+		return x.Sink
+	}
+	return ""
+}
+
+func (x *LoadWait) GetReader() string {
+	if x != nil {
+		return x.Reader
+	}
+	return ""
+}
+
+func (x *LoadWait) GetLeadBytes() int64 {
+	if x != nil {
+		return x.LeadBytes
+	}
+	return 0
+}
+
+func (x *LoadWait) GetIsFull() bool {
+	if x != nil {
+		return x.IsFull
+	}
+	return false
+}
+
+func (x *LoadWait) GetIsStalled() bool {
+	if x != nil {
+		return x.IsStalled
+	}
+	return false
+}
+
+// RecentWork says what a task has waited for, and how its backlog has changed; see api.RecentWork.
+type RecentWork struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	SpanMs           int64                  `protobuf:"varint,1,opt,name=span_ms,json=spanMs,proto3" json:"span_ms,omitempty"`
+	SourceMs         int64                  `protobuf:"varint,2,opt,name=source_ms,json=sourceMs,proto3" json:"source_ms,omitempty"`
+	StepMs           int64                  `protobuf:"varint,3,opt,name=step_ms,json=stepMs,proto3" json:"step_ms,omitempty"`
+	KafkaMs          int64                  `protobuf:"varint,4,opt,name=kafka_ms,json=kafkaMs,proto3" json:"kafka_ms,omitempty"`
+	TargetMs         int64                  `protobuf:"varint,5,opt,name=target_ms,json=targetMs,proto3" json:"target_ms,omitempty"`
+	RateLimitMs      int64                  `protobuf:"varint,6,opt,name=rate_limit_ms,json=rateLimitMs,proto3" json:"rate_limit_ms,omitempty"`
+	RecordsIn        uint64                 `protobuf:"varint,7,opt,name=records_in,json=recordsIn,proto3" json:"records_in,omitempty"`
+	Backlog          int64                  `protobuf:"varint,8,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	BacklogPerSecond float64                `protobuf:"fixed64,9,opt,name=backlog_per_second,json=backlogPerSecond,proto3" json:"backlog_per_second,omitempty"`
+	LagMsPerSecond   float64                `protobuf:"fixed64,10,opt,name=lag_ms_per_second,json=lagMsPerSecond,proto3" json:"lag_ms_per_second,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *RecentWork) Reset() {
+	*x = RecentWork{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecentWork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecentWork) ProtoMessage() {}
+
+func (x *RecentWork) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecentWork.ProtoReflect.Descriptor instead.
+func (*RecentWork) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *RecentWork) GetSpanMs() int64 {
+	if x != nil {
+		return x.SpanMs
+	}
+	return 0
+}
+
+func (x *RecentWork) GetSourceMs() int64 {
+	if x != nil {
+		return x.SourceMs
+	}
+	return 0
+}
+
+func (x *RecentWork) GetStepMs() int64 {
+	if x != nil {
+		return x.StepMs
+	}
+	return 0
+}
+
+func (x *RecentWork) GetKafkaMs() int64 {
+	if x != nil {
+		return x.KafkaMs
+	}
+	return 0
+}
+
+func (x *RecentWork) GetTargetMs() int64 {
+	if x != nil {
+		return x.TargetMs
+	}
+	return 0
+}
+
+func (x *RecentWork) GetRateLimitMs() int64 {
+	if x != nil {
+		return x.RateLimitMs
+	}
+	return 0
+}
+
+func (x *RecentWork) GetRecordsIn() uint64 {
+	if x != nil {
+		return x.RecordsIn
+	}
+	return 0
+}
+
+func (x *RecentWork) GetBacklog() int64 {
+	if x != nil {
+		return x.Backlog
+	}
+	return 0
+}
+
+func (x *RecentWork) GetBacklogPerSecond() float64 {
+	if x != nil {
+		return x.BacklogPerSecond
+	}
+	return 0
+}
+
+func (x *RecentWork) GetLagMsPerSecond() float64 {
+	if x != nil {
+		return x.LagMsPerSecond
+	}
+	return 0
+}
+
 // FunctionLoad describes the present work of a function in one task.
 type FunctionLoad struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4107,7 +4319,7 @@ type FunctionLoad struct {
 
 func (x *FunctionLoad) Reset() {
 	*x = FunctionLoad{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4119,7 +4331,7 @@ func (x *FunctionLoad) String() string {
 func (*FunctionLoad) ProtoMessage() {}
 
 func (x *FunctionLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4132,7 +4344,7 @@ func (x *FunctionLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionLoad.ProtoReflect.Descriptor instead.
 func (*FunctionLoad) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *FunctionLoad) GetBacklog() int64 {
@@ -4193,7 +4405,7 @@ type WaitingTable struct {
 
 func (x *WaitingTable) Reset() {
 	*x = WaitingTable{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4205,7 +4417,7 @@ func (x *WaitingTable) String() string {
 func (*WaitingTable) ProtoMessage() {}
 
 func (x *WaitingTable) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4218,7 +4430,7 @@ func (x *WaitingTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingTable.ProtoReflect.Descriptor instead.
 func (*WaitingTable) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *WaitingTable) GetTable() string {
@@ -4263,7 +4475,7 @@ type Gap struct {
 
 func (x *Gap) Reset() {
 	*x = Gap{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4275,7 +4487,7 @@ func (x *Gap) String() string {
 func (*Gap) ProtoMessage() {}
 
 func (x *Gap) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4288,7 +4500,7 @@ func (x *Gap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gap.ProtoReflect.Descriptor instead.
 func (*Gap) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Gap) GetId() string {
@@ -4331,7 +4543,7 @@ type Marker struct {
 
 func (x *Marker) Reset() {
 	*x = Marker{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4343,7 +4555,7 @@ func (x *Marker) String() string {
 func (*Marker) ProtoMessage() {}
 
 func (x *Marker) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4356,7 +4568,7 @@ func (x *Marker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Marker.ProtoReflect.Descriptor instead.
 func (*Marker) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Marker) GetPassed() int64 {
@@ -4404,7 +4616,7 @@ type TableNames struct {
 
 func (x *TableNames) Reset() {
 	*x = TableNames{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4416,7 +4628,7 @@ func (x *TableNames) String() string {
 func (*TableNames) ProtoMessage() {}
 
 func (x *TableNames) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4429,7 +4641,7 @@ func (x *TableNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableNames.ProtoReflect.Descriptor instead.
 func (*TableNames) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *TableNames) GetNames() []string {
@@ -4453,7 +4665,7 @@ type StreamProgress struct {
 
 func (x *StreamProgress) Reset() {
 	*x = StreamProgress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4465,7 +4677,7 @@ func (x *StreamProgress) String() string {
 func (*StreamProgress) ProtoMessage() {}
 
 func (x *StreamProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4478,7 +4690,7 @@ func (x *StreamProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamProgress.ProtoReflect.Descriptor instead.
 func (*StreamProgress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *StreamProgress) GetTables() []*TableProgress {
@@ -4525,7 +4737,7 @@ type TableProgress struct {
 
 func (x *TableProgress) Reset() {
 	*x = TableProgress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[53]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4537,7 +4749,7 @@ func (x *TableProgress) String() string {
 func (*TableProgress) ProtoMessage() {}
 
 func (x *TableProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[53]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4550,7 +4762,7 @@ func (x *TableProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableProgress.ProtoReflect.Descriptor instead.
 func (*TableProgress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TableProgress) GetSource() string {
@@ -4621,7 +4833,7 @@ type SchemaChange struct {
 
 func (x *SchemaChange) Reset() {
 	*x = SchemaChange{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[54]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4633,7 +4845,7 @@ func (x *SchemaChange) String() string {
 func (*SchemaChange) ProtoMessage() {}
 
 func (x *SchemaChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[54]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4646,7 +4858,7 @@ func (x *SchemaChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchemaChange.ProtoReflect.Descriptor instead.
 func (*SchemaChange) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SchemaChange) GetAtUnixMs() int64 {
@@ -4684,7 +4896,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[55]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4696,7 +4908,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[55]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4709,7 +4921,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Stall) GetWaitsFor() string {
@@ -4749,7 +4961,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[56]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4761,7 +4973,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[56]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4774,7 +4986,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Finding) GetTable() string {
@@ -5133,7 +5345,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x18\n" +
 	"\acurrent\x18\x05 \x01(\tR\acurrent\x12\x16\n" +
-	"\x06shadow\x18\x06 \x01(\tR\x06shadow\"\xc1\f\n" +
+	"\x06shadow\x18\x06 \x01(\tR\x06shadow\"\xbf\r\n" +
 	"\bProgress\x12\x1d\n" +
 	"\n" +
 	"records_in\x18\x01 \x01(\x04R\trecordsIn\x12\x1f\n" +
@@ -5167,7 +5379,10 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x0emissed_deletes\x18I \x03(\v20.millrace.cluster.v1.Progress.MissedDeletesEntryR\rmissedDeletes\x12\x18\n" +
 	"\anotices\x18J \x03(\tR\anotices\x12F\n" +
 	"\rfunction_load\x18P \x01(\v2!.millrace.cluster.v1.FunctionLoadR\ffunctionLoad\x12H\n" +
-	"\x0ewaiting_tables\x18Q \x03(\v2!.millrace.cluster.v1.WaitingTableR\rwaitingTables\x1a9\n" +
+	"\x0ewaiting_tables\x18Q \x03(\v2!.millrace.cluster.v1.WaitingTableR\rwaitingTables\x12:\n" +
+	"\tload_wait\x18Z \x01(\v2\x1d.millrace.cluster.v1.LoadWaitR\bloadWait\x12@\n" +
+	"\vrecent_work\x18[ \x01(\v2\x1f.millrace.cluster.v1.RecentWorkR\n" +
+	"recentWork\x1a9\n" +
 	"\vDetailEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a`\n" +
@@ -5176,7 +5391,29 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1f.millrace.cluster.v1.TableNamesR\x05value:\x028\x01\x1a@\n" +
 	"\x12MissedDeletesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xc1\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x8d\x01\n" +
+	"\bLoadWait\x12\x12\n" +
+	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x16\n" +
+	"\x06reader\x18\x02 \x01(\tR\x06reader\x12\x1d\n" +
+	"\n" +
+	"lead_bytes\x18\x03 \x01(\x03R\tleadBytes\x12\x17\n" +
+	"\ais_full\x18\x04 \x01(\bR\x06isFull\x12\x1d\n" +
+	"\n" +
+	"is_stalled\x18\x05 \x01(\bR\tisStalled\"\xc9\x02\n" +
+	"\n" +
+	"RecentWork\x12\x17\n" +
+	"\aspan_ms\x18\x01 \x01(\x03R\x06spanMs\x12\x1b\n" +
+	"\tsource_ms\x18\x02 \x01(\x03R\bsourceMs\x12\x17\n" +
+	"\astep_ms\x18\x03 \x01(\x03R\x06stepMs\x12\x19\n" +
+	"\bkafka_ms\x18\x04 \x01(\x03R\akafkaMs\x12\x1b\n" +
+	"\ttarget_ms\x18\x05 \x01(\x03R\btargetMs\x12\"\n" +
+	"\rrate_limit_ms\x18\x06 \x01(\x03R\vrateLimitMs\x12\x1d\n" +
+	"\n" +
+	"records_in\x18\a \x01(\x04R\trecordsIn\x12\x18\n" +
+	"\abacklog\x18\b \x01(\x03R\abacklog\x12,\n" +
+	"\x12backlog_per_second\x18\t \x01(\x01R\x10backlogPerSecond\x12)\n" +
+	"\x11lag_ms_per_second\x18\n" +
+	" \x01(\x01R\x0elagMsPerSecond\"\xc1\x02\n" +
 	"\fFunctionLoad\x12\x18\n" +
 	"\abacklog\x18\x01 \x01(\x03R\abacklog\x12&\n" +
 	"\x0fcalls_in_flight\x18\x02 \x01(\x05R\rcallsInFlight\x12N\n" +
@@ -5277,7 +5514,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(TargetState)(0),         // 0: millrace.cluster.v1.TargetState
 	(State)(0),               // 1: millrace.cluster.v1.State
@@ -5328,35 +5565,37 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*FieldDifference)(nil),  // 46: millrace.cluster.v1.FieldDifference
 	(*ShadowSample)(nil),     // 47: millrace.cluster.v1.ShadowSample
 	(*Progress)(nil),         // 48: millrace.cluster.v1.Progress
-	(*FunctionLoad)(nil),     // 49: millrace.cluster.v1.FunctionLoad
-	(*WaitingTable)(nil),     // 50: millrace.cluster.v1.WaitingTable
-	(*Gap)(nil),              // 51: millrace.cluster.v1.Gap
-	(*Marker)(nil),           // 52: millrace.cluster.v1.Marker
-	(*TableNames)(nil),       // 53: millrace.cluster.v1.TableNames
-	(*StreamProgress)(nil),   // 54: millrace.cluster.v1.StreamProgress
-	(*TableProgress)(nil),    // 55: millrace.cluster.v1.TableProgress
-	(*SchemaChange)(nil),     // 56: millrace.cluster.v1.SchemaChange
-	(*Stall)(nil),            // 57: millrace.cluster.v1.Stall
-	(*Finding)(nil),          // 58: millrace.cluster.v1.Finding
-	nil,                      // 59: millrace.cluster.v1.NodeInfo.LabelsEntry
-	nil,                      // 60: millrace.cluster.v1.Assignment.ConfigEntry
-	nil,                      // 61: millrace.cluster.v1.Function.ScaleEntry
-	nil,                      // 62: millrace.cluster.v1.FunctionVersion.SettingsEntry
-	nil,                      // 63: millrace.cluster.v1.TaskConfig.ConfigEntry
-	nil,                      // 64: millrace.cluster.v1.Audit.SkippedEntry
-	nil,                      // 65: millrace.cluster.v1.Progress.DetailEntry
-	nil,                      // 66: millrace.cluster.v1.Progress.MarkedTablesEntry
-	nil,                      // 67: millrace.cluster.v1.Progress.MissedDeletesEntry
-	nil,                      // 68: millrace.cluster.v1.FunctionLoad.InstancesEntry
-	nil,                      // 69: millrace.cluster.v1.StreamProgress.SyncedEntry
-	nil,                      // 70: millrace.cluster.v1.StreamProgress.MarkersEntry
+	(*LoadWait)(nil),         // 49: millrace.cluster.v1.LoadWait
+	(*RecentWork)(nil),       // 50: millrace.cluster.v1.RecentWork
+	(*FunctionLoad)(nil),     // 51: millrace.cluster.v1.FunctionLoad
+	(*WaitingTable)(nil),     // 52: millrace.cluster.v1.WaitingTable
+	(*Gap)(nil),              // 53: millrace.cluster.v1.Gap
+	(*Marker)(nil),           // 54: millrace.cluster.v1.Marker
+	(*TableNames)(nil),       // 55: millrace.cluster.v1.TableNames
+	(*StreamProgress)(nil),   // 56: millrace.cluster.v1.StreamProgress
+	(*TableProgress)(nil),    // 57: millrace.cluster.v1.TableProgress
+	(*SchemaChange)(nil),     // 58: millrace.cluster.v1.SchemaChange
+	(*Stall)(nil),            // 59: millrace.cluster.v1.Stall
+	(*Finding)(nil),          // 60: millrace.cluster.v1.Finding
+	nil,                      // 61: millrace.cluster.v1.NodeInfo.LabelsEntry
+	nil,                      // 62: millrace.cluster.v1.Assignment.ConfigEntry
+	nil,                      // 63: millrace.cluster.v1.Function.ScaleEntry
+	nil,                      // 64: millrace.cluster.v1.FunctionVersion.SettingsEntry
+	nil,                      // 65: millrace.cluster.v1.TaskConfig.ConfigEntry
+	nil,                      // 66: millrace.cluster.v1.Audit.SkippedEntry
+	nil,                      // 67: millrace.cluster.v1.Progress.DetailEntry
+	nil,                      // 68: millrace.cluster.v1.Progress.MarkedTablesEntry
+	nil,                      // 69: millrace.cluster.v1.Progress.MissedDeletesEntry
+	nil,                      // 70: millrace.cluster.v1.FunctionLoad.InstancesEntry
+	nil,                      // 71: millrace.cluster.v1.StreamProgress.SyncedEntry
+	nil,                      // 72: millrace.cluster.v1.StreamProgress.MarkersEntry
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	20, // 0: millrace.cluster.v1.VouchRequest.unit:type_name -> millrace.cluster.v1.Unit
 	32, // 1: millrace.cluster.v1.VouchResponse.version:type_name -> millrace.cluster.v1.FunctionVersion
 	12, // 2: millrace.cluster.v1.InfoResponse.nodes:type_name -> millrace.cluster.v1.NodeInfo
 	11, // 3: millrace.cluster.v1.InfoResponse.self:type_name -> millrace.cluster.v1.Self
-	59, // 4: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
+	61, // 4: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
 	12, // 5: millrace.cluster.v1.JoinRequest.node:type_name -> millrace.cluster.v1.NodeInfo
 	10, // 6: millrace.cluster.v1.JoinResponse.info:type_name -> millrace.cluster.v1.InfoResponse
 	21, // 7: millrace.cluster.v1.WorkerMessage.hello:type_name -> millrace.cluster.v1.Hello
@@ -5382,20 +5621,20 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	20, // 27: millrace.cluster.v1.Assignments.removed:type_name -> millrace.cluster.v1.Unit
 	20, // 28: millrace.cluster.v1.Assignment.unit:type_name -> millrace.cluster.v1.Unit
 	0,  // 29: millrace.cluster.v1.Assignment.target_state:type_name -> millrace.cluster.v1.TargetState
-	60, // 30: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
+	62, // 30: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
 	34, // 31: millrace.cluster.v1.Assignment.void_offsets:type_name -> millrace.cluster.v1.VoidOffset
 	29, // 32: millrace.cluster.v1.Assignment.function:type_name -> millrace.cluster.v1.Function
 	32, // 33: millrace.cluster.v1.Function.current:type_name -> millrace.cluster.v1.FunctionVersion
-	61, // 34: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
+	63, // 34: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
 	32, // 35: millrace.cluster.v1.Function.shadow:type_name -> millrace.cluster.v1.FunctionVersion
 	32, // 36: millrace.cluster.v1.Function.fallback:type_name -> millrace.cluster.v1.FunctionVersion
 	32, // 37: millrace.cluster.v1.Function.canary:type_name -> millrace.cluster.v1.FunctionVersion
 	30, // 38: millrace.cluster.v1.Function.hosts:type_name -> millrace.cluster.v1.FunctionHost
 	31, // 39: millrace.cluster.v1.Function.share:type_name -> millrace.cluster.v1.FunctionShare
-	62, // 40: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
+	64, // 40: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
 	33, // 41: millrace.cluster.v1.FunctionVersion.code:type_name -> millrace.cluster.v1.FunctionCode
 	36, // 42: millrace.cluster.v1.Planned.configs:type_name -> millrace.cluster.v1.TaskConfig
-	63, // 43: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
+	65, // 43: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
 	20, // 44: millrace.cluster.v1.UnitStatus.unit:type_name -> millrace.cluster.v1.Unit
 	1,  // 45: millrace.cluster.v1.UnitStatus.state:type_name -> millrace.cluster.v1.State
 	48, // 46: millrace.cluster.v1.UnitStatus.progress:type_name -> millrace.cluster.v1.Progress
@@ -5403,48 +5642,50 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	38, // 48: millrace.cluster.v1.UnitStatus.failed_record:type_name -> millrace.cluster.v1.RecordPosition
 	40, // 49: millrace.cluster.v1.Audit.differences:type_name -> millrace.cluster.v1.Difference
 	41, // 50: millrace.cluster.v1.Audit.verified:type_name -> millrace.cluster.v1.Verified
-	64, // 51: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
+	66, // 51: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
 	45, // 52: millrace.cluster.v1.FunctionState.shadow:type_name -> millrace.cluster.v1.ShadowState
 	44, // 53: millrace.cluster.v1.FunctionState.canary:type_name -> millrace.cluster.v1.CanaryState
 	42, // 54: millrace.cluster.v1.CanaryState.usage:type_name -> millrace.cluster.v1.FunctionUsage
 	42, // 55: millrace.cluster.v1.CanaryState.current:type_name -> millrace.cluster.v1.FunctionUsage
 	46, // 56: millrace.cluster.v1.ShadowState.fields:type_name -> millrace.cluster.v1.FieldDifference
 	47, // 57: millrace.cluster.v1.ShadowState.samples:type_name -> millrace.cluster.v1.ShadowSample
-	65, // 58: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
-	57, // 59: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
+	67, // 58: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
+	59, // 59: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
 	42, // 60: millrace.cluster.v1.Progress.function:type_name -> millrace.cluster.v1.FunctionUsage
 	43, // 61: millrace.cluster.v1.Progress.function_state:type_name -> millrace.cluster.v1.FunctionState
-	56, // 62: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
-	58, // 63: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
-	54, // 64: millrace.cluster.v1.Progress.streams:type_name -> millrace.cluster.v1.StreamProgress
-	66, // 65: millrace.cluster.v1.Progress.marked_tables:type_name -> millrace.cluster.v1.Progress.MarkedTablesEntry
-	51, // 66: millrace.cluster.v1.Progress.gap:type_name -> millrace.cluster.v1.Gap
-	67, // 67: millrace.cluster.v1.Progress.missed_deletes:type_name -> millrace.cluster.v1.Progress.MissedDeletesEntry
-	49, // 68: millrace.cluster.v1.Progress.function_load:type_name -> millrace.cluster.v1.FunctionLoad
-	50, // 69: millrace.cluster.v1.Progress.waiting_tables:type_name -> millrace.cluster.v1.WaitingTable
-	68, // 70: millrace.cluster.v1.FunctionLoad.instances:type_name -> millrace.cluster.v1.FunctionLoad.InstancesEntry
-	55, // 71: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
-	69, // 72: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
-	70, // 73: millrace.cluster.v1.StreamProgress.markers:type_name -> millrace.cluster.v1.StreamProgress.MarkersEntry
-	53, // 74: millrace.cluster.v1.Progress.MarkedTablesEntry.value:type_name -> millrace.cluster.v1.TableNames
-	52, // 75: millrace.cluster.v1.StreamProgress.MarkersEntry.value:type_name -> millrace.cluster.v1.Marker
-	9,  // 76: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
-	13, // 77: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
-	15, // 78: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
-	4,  // 79: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
-	6,  // 80: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
-	2,  // 81: millrace.cluster.v1.Fleet.Vouch:input_type -> millrace.cluster.v1.VouchRequest
-	10, // 82: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
-	14, // 83: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
-	16, // 84: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
-	5,  // 85: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
-	7,  // 86: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
-	3,  // 87: millrace.cluster.v1.Fleet.Vouch:output_type -> millrace.cluster.v1.VouchResponse
-	82, // [82:88] is the sub-list for method output_type
-	76, // [76:82] is the sub-list for method input_type
-	76, // [76:76] is the sub-list for extension type_name
-	76, // [76:76] is the sub-list for extension extendee
-	0,  // [0:76] is the sub-list for field type_name
+	58, // 62: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
+	60, // 63: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
+	56, // 64: millrace.cluster.v1.Progress.streams:type_name -> millrace.cluster.v1.StreamProgress
+	68, // 65: millrace.cluster.v1.Progress.marked_tables:type_name -> millrace.cluster.v1.Progress.MarkedTablesEntry
+	53, // 66: millrace.cluster.v1.Progress.gap:type_name -> millrace.cluster.v1.Gap
+	69, // 67: millrace.cluster.v1.Progress.missed_deletes:type_name -> millrace.cluster.v1.Progress.MissedDeletesEntry
+	51, // 68: millrace.cluster.v1.Progress.function_load:type_name -> millrace.cluster.v1.FunctionLoad
+	52, // 69: millrace.cluster.v1.Progress.waiting_tables:type_name -> millrace.cluster.v1.WaitingTable
+	49, // 70: millrace.cluster.v1.Progress.load_wait:type_name -> millrace.cluster.v1.LoadWait
+	50, // 71: millrace.cluster.v1.Progress.recent_work:type_name -> millrace.cluster.v1.RecentWork
+	70, // 72: millrace.cluster.v1.FunctionLoad.instances:type_name -> millrace.cluster.v1.FunctionLoad.InstancesEntry
+	57, // 73: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
+	71, // 74: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
+	72, // 75: millrace.cluster.v1.StreamProgress.markers:type_name -> millrace.cluster.v1.StreamProgress.MarkersEntry
+	55, // 76: millrace.cluster.v1.Progress.MarkedTablesEntry.value:type_name -> millrace.cluster.v1.TableNames
+	54, // 77: millrace.cluster.v1.StreamProgress.MarkersEntry.value:type_name -> millrace.cluster.v1.Marker
+	9,  // 78: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
+	13, // 79: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
+	15, // 80: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
+	4,  // 81: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
+	6,  // 82: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
+	2,  // 83: millrace.cluster.v1.Fleet.Vouch:input_type -> millrace.cluster.v1.VouchRequest
+	10, // 84: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
+	14, // 85: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
+	16, // 86: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
+	5,  // 87: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
+	7,  // 88: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
+	3,  // 89: millrace.cluster.v1.Fleet.Vouch:output_type -> millrace.cluster.v1.VouchResponse
+	84, // [84:90] is the sub-list for method output_type
+	78, // [78:84] is the sub-list for method input_type
+	78, // [78:78] is the sub-list for extension type_name
+	78, // [78:78] is the sub-list for extension extendee
+	0,  // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -5469,7 +5710,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   69,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -123,6 +124,8 @@ type chunk[K Name, P any] struct {
 	extra         int     // records that are no rows
 	gap           bool    // it begins the table's first gap
 	remote        *remote // nil: its rows are in batch
+	// ticket is nil if the chunk has no rows.
+	ticket connectors.LoadTicket
 	// result receives true when the chunk is emitted, and false if it must be read again, because
 	// the shape of its table or too many rows have changed.
 	result chan bool

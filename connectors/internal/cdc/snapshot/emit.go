@@ -125,6 +125,9 @@ func (n *chunkEmitter[K, P]) emit(ctx context.Context, c *chunk[K, P]) error {
 	if c.silent {
 		n.references.absorbKeys(c)
 	}
+	if c.ticket != nil && c.remote == nil {
+		c.batch.Charge(c.ticket)
+	}
 	if err := n.grants.sendChunk(ctx, c.batch); err != nil {
 		return err
 	}

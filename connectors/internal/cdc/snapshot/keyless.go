@@ -3,8 +3,10 @@ package snapshot
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
@@ -27,6 +29,12 @@ type keylessReader[K Name, P Place[P], T any] struct {
 // drops the table's changes up to the place of the read, stands still there, and lets the rows through. A restart in the middle reads
 // the table again (at least once).
 func (n *keylessReader[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *reading[K, T]) (err error) {
+	// A ticket before the query keeps a read that has given up from starting again at once.
+	ticket, err := n.pace.Reserve(ctx, connectors.LoadRequest{Bytes: ChunkBytes})
+	if err != nil {
+		return err
+	}
+	defer func() { ticket.Release() }()
 	var at P
 	if !r.Polled {
 		if at, err = n.standAt(ctx, r, func() {
@@ -46,9 +54,13 @@ func (n *keylessReader[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r
 		full := b
 		b = cdc.NewBatch()
 		if !n.announcer.isOn || last { // without a reload, a second read would double the rows
-			return n.emitRows(ctx, r, full, last)
+			return n.emitRows(ctx, r, full, ticket, last)
 		}
-		return closeIfStalled(c.Close, StallMax, func() error { return n.emitRows(ctx, r, full, last) })
+		err := closeIfStalled(c.Close, StallMax, func() error { return n.emitRows(ctx, r, full, ticket, last) })
+		if err == nil {
+			ticket, err = n.renew(ctx, r, ticket)
+		}
+		return err
 	}
 	if !r.onDemand {
 		if err := c.Create(ctx, r.Of, at, b); err != nil {
@@ -57,7 +69,8 @@ func (n *keylessReader[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r
 	}
 	span := Span{Where: r.where, OnDemand: r.onDemand, limit: n.chunkRows}
 	if _, err := c.Rows(ctx, r.Of, span, at, func() (*cdc.Batch, error) {
-		if len(b.Records) >= n.chunkRows || b.Size >= ChunkBytes {
+		usedUp := len(b.Records) > 0 && cdc.SentBytes(len(b.Records), b.Size) >= ticket.Bytes()
+		if len(b.Records) >= n.chunkRows || b.Size >= ChunkBytes || usedUp {
 			if err := emit(false); err != nil {
 				return nil, err
 			}
@@ -69,8 +82,24 @@ func (n *keylessReader[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r
 	return emit(true)
 }
 
-// StallMax is how long an open query waits for a paused connector or for Kafka. Its lock blocks ALTER TABLE, behind
-// which all writes to the table wait. Only tests change it.
+// renew ends a ticket, and returns the one for the next batch, or the ended one with an error. The
+// query stays open meanwhile, so the read gives up if a sink is down.
+func (n *keylessReader[K, P, T]) renew(
+	ctx context.Context, r *reading[K, T], old connectors.LoadTicket,
+) (connectors.LoadTicket, error) {
+	old.Release()
+	next, err := n.pace.Reserve(ctx, connectors.LoadRequest{Bytes: ChunkBytes, HoldsLog: !r.Polled, Patience: StallMax})
+	if errors.Is(err, connectors.ErrLoadStalled) {
+		return old, ErrOutdated
+	}
+	if err != nil {
+		return old, err
+	}
+	return next, nil
+}
+
+// StallMax is how long an open query waits for a paused connector, a sink or Kafka. Its lock blocks
+// ALTER TABLE, behind which all writes to the table wait. Only tests change it.
 var StallMax = time.Minute
 
 // closeIfStalled runs f. If that takes longer than limit, it calls hangUp meanwhile, and the read must start again.
@@ -89,7 +118,9 @@ func closeIfStalled(hangUp func(), limit time.Duration, f func() error) error {
 }
 
 // emitRows hands on rows of a table that is read with one query.
-func (n *keylessReader[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *cdc.Batch, last bool) error {
+func (n *keylessReader[K, P, T]) emitRows(
+	ctx context.Context, r *reading[K, T], b *cdc.Batch, ticket connectors.LoadTicket, last bool,
+) error {
 	do := n.stream.Do
 	if r.Polled { // the stream does not stand still
 		do = n.stream.between
@@ -123,6 +154,7 @@ func (n *keylessReader[K, P, T]) emitRows(ctx context.Context, r *reading[K, T],
 			n.loads.advance(r.id, Progress{Done: true})
 			n.reloads.endPass(r.id, r.pass, b)
 		}
+		b.Charge(ticket)
 		err = n.log.Send(ctx, b)
 	}); derr != nil {
 		return derr

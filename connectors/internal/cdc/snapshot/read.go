@@ -74,6 +74,7 @@ type Span struct {
 	limit    int  // how many rows it is meant to have
 	seq      int
 	gap      bool
+	ticket   connectors.LoadTicket
 }
 
 // MayEnd reports whether next may end the read behind the last row of b: its key must be known then.

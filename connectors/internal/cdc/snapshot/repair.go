@@ -111,6 +111,7 @@ func (n *rowRepairer[K, P, T]) repair(ctx context.Context, r *connectors.RepairR
 	}
 }
 
+// repairChunk repairs the first keys of a request, and removes the others from it.
 func (n *rowRepairer[K, P, T]) repairChunk(ctx context.Context, c Conn[K, P, T], r *connectors.RepairRequest) error {
 	l, err := n.lookUpIdle(ctx, c, r.Table)
 	if err != nil {
@@ -120,7 +121,13 @@ func (n *rowRepairer[K, P, T]) repairChunk(ctx context.Context, c Conn[K, P, T],
 	if !ok || l.Table == nil || l.Key == 0 || !slices.Equal(keyNames(l.Shape), r.Columns) {
 		return fmt.Errorf("the table is not captured, or cannot be read by the key %v", r.Columns)
 	}
-	k := &chunk[K, P]{id: l.id, touched: map[string]record.Row{}, batch: cdc.NewBatch()}
+	ticket, rows, err := n.pace.ReserveRows(ctx, len(r.Keys), max(cdc.ColdRowBytes, int(l.RowBytes)))
+	if err != nil {
+		return err
+	}
+	defer ticket.Release()
+	r.Keys = r.Keys[:rows]
+	k := &chunk[K, P]{id: l.id, touched: map[string]record.Row{}, batch: cdc.NewBatch(), ticket: ticket}
 	keys, where, err := reader.Keys(ctx, l.Of, r.Keys, k.batch)
 	if err != nil {
 		return err
@@ -211,5 +218,6 @@ func (n *rowRepairer[K, P, T]) emitRepair(
 		b.Records[i].Value.(*record.ChangeEvent).Source.Reload = true
 		b.Records[i].Headers = slices.Clone(headers)
 	}
+	b.Charge(k.ticket)
 	return n.log.Send(ctx, b)
 }

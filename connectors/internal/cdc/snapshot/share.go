@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+
+	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
 const (
@@ -118,7 +120,13 @@ func (n *spanReader[K, P, T]) remoteChunk(
 	if err := n.conns.withConn(ctx, n.conns.asker, complete); err != nil {
 		return nil, false, err
 	}
-	return k, result.Cut, n.handRemote(ctx, k)
+	if err := n.handRemote(ctx, k); err != nil {
+		return nil, false, err
+	}
+	if durable := sp.ticket.Send(cdc.SentBytes(result.Rows, result.Bytes)); durable != nil {
+		durable()
+	}
+	return k, result.Cut, nil
 }
 
 // handRemote is hand for the chunk of a helper. It returns when the helper has written the rows.

@@ -54,6 +54,8 @@ type Options struct {
 	Threads, ChunkRows int
 	// RowsPerSecond limits all readers together. 0 means no limit.
 	RowsPerSecond int
+	// Loads is SourceContext.Loads.
+	Loads connectors.LoadPacer
 	// Only: nothing comes behind the initial snapshot.
 	Only   bool
 	Logger *slog.Logger

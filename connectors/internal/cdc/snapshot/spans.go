@@ -55,6 +55,7 @@ func (n *spanReader[K, P, T]) spans(ctx context.Context, c Conn[K, P, T], r *rea
 			}
 			g.Go(cdc.Guard(func() error {
 				defer n.release(task)
+				defer sp.ticket.Release()
 				if task > 0 {
 					return n.delegate(ctx, r, sp, task)
 				}
@@ -71,14 +72,35 @@ func (n *spanReader[K, P, T]) spans(ctx context.Context, c Conn[K, P, T], r *rea
 	return g.Wait()
 }
 
-// assign reserves a slot for a span of at most so many rows, and finds the span's end. It returns the slot's task.
+// assign reserves a slot and a ticket for a span of at most so many rows, and finds the span's end. It
+// returns the slot's task.
 func (n *spanReader[K, P, T]) assign(
 	ctx context.Context, c Conn[K, P, T], r *reading[K, T], sp *Span, rows int,
+) (task int, err error) {
+	pace := n.pace
+	if r.where == keysOnly { // no sink gets these rows
+		pace = cdc.Pace{}
+	}
+	if sp.ticket, sp.limit, err = pace.ReserveRows(ctx, r.limit(rows), r.rowBytes()); err != nil {
+		return 0, err
+	}
+	if sp.gap { // its end is given, and a lower limit would only cut it
+		sp.limit = r.limit(rows)
+	}
+	if task, err = n.findEnd(ctx, c, r, sp); err != nil {
+		sp.ticket.Release()
+	}
+	return task, err
+}
+
+// findEnd reserves a slot for a span, and sets the span's end. It returns the slot's task.
+func (n *spanReader[K, P, T]) findEnd(
+	ctx context.Context, c Conn[K, P, T], r *reading[K, T], sp *Span,
 ) (task int, err error) {
 	if task, err = n.reserve(ctx, r.shared && !sp.gap); err != nil {
 		return 0, err
 	}
-	if sp.limit = r.limit(rows); !sp.gap {
+	if !sp.gap {
 		sp.Hi, err = c.Bound(ctx, r.Of, *sp, sp.limit)
 	}
 	worth := sp.Hi
@@ -166,7 +188,7 @@ func newChunk[K Name, P, T any](r *reading[K, T], sp Span) *chunk[K, P] {
 	return &chunk[K, P]{
 		id: r.id, pass: r.pass, seq: sp.seq, epoch: r.epoch, touched: map[string]record.Row{}, result: make(chan bool, 1),
 		batch: cdc.NewBatch(), last: sp.Hi == nil, after: sp.Hi, onDemand: r.onDemand, order: r.Order, gap: sp.gap,
-		silent: r.where == keysOnly,
+		silent: r.where == keysOnly, ticket: sp.ticket,
 	}
 }
 
@@ -201,6 +223,14 @@ func (r *reading[K, T]) limit(most int) int {
 		most = min(most, coldRows)
 	}
 	return max(1, min(most, int(ChunkBytes/max(1, r.size.Load()))))
+}
+
+// rowBytes returns the estimated size of a row in a message.
+func (r *reading[K, T]) rowBytes() int {
+	if !r.warm.Load() {
+		return max(cdc.ColdRowBytes, int(r.size.Load()))
+	}
+	return cdc.SentBytes(1, int(r.size.Load()))
 }
 
 // learn takes over how big the rows were.

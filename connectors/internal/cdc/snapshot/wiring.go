@@ -19,8 +19,8 @@ func New[K Name, P Place[P], T any](
 	n := &Snapshot[K, P, T]{Options: o, Calls: make(chan func()), log: log, at: &at, announcer: &announcer[K]{}}
 	if o.RowsPerSecond > 0 {
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
-		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
+	n.pace = cdc.NewPace(o.RowsPerSecond, o.Loads)
 	n.stream = &streamCalls[K, P]{calls: n.Calls, log: n.log}
 	n.holder = &streamHold[K, P]{calls: n.Calls, log: n.log, stream: n.stream}
 	n.conns = &connPools[K, P, T]{

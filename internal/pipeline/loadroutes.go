@@ -1,0 +1,70 @@
+package pipeline
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/pipeline/pacing"
+)
+
+// lingerLead lets a sink with linger.ms fill one batch while it writes another.
+const lingerLead = 16 << 20
+
+// WithReaders returns members whose sources know the routes to their sinks, and so pace their loads.
+// Cluster.Store calls it, because a load would wait for ever for a sink that has been replaced.
+func (p *Pipeline) WithReaders() (members []Member, changed bool) {
+	members = slices.Clone(p.Members)
+	for i, m := range members {
+		if m.Role != api.RoleSource || m.Topic() == "" {
+			continue
+		}
+		var routes []string
+		for _, route := range p.routesFrom(m.Topic()) {
+			routes = append(routes, route.String())
+		}
+		if readers := strings.Join(routes, ","); readers != m.Config[config.StreamReaders] {
+			members[i].Config, changed = maps.Clone(m.Config), true
+			members[i].Config[config.StreamReaders] = readers
+		}
+	}
+	return members, changed
+}
+
+// routesFrom returns the routes from a topic to all sinks that get its rows.
+func (p *Pipeline) routesFrom(topic string) (routes []pacing.Route) {
+	for _, m := range p.Members {
+		if !slices.Contains(m.inputs(), topic) {
+			continue
+		}
+		hop := []pacing.Hop{{Topic: topic, Reader: m.Name}}
+		if m.Role == api.RoleTarget {
+			routes = append(routes, pacing.Route{Hops: hop, Floor: m.leadFloor()})
+			continue
+		}
+		for _, rest := range p.routesFrom(m.Topic()) {
+			routes = append(routes, pacing.Route{Hops: slices.Concat(hop, rest.Hops), Floor: rest.Floor})
+		}
+	}
+	return routes
+}
+
+// leadFloor returns the pacing.Route.Floor of a sink. A sink that gathers files stores its offsets
+// only after minutes, and delays all changes for as long.
+func (m Member) leadFloor() int64 {
+	gathers := m.AsTarget().Gathers
+	if plugin, ok := connectors.Lookup(m.Config[config.ConnectorClass]); ok && plugin.NewSink != nil && !gathers {
+		_, gathers = plugin.NewSink().(connectors.Gatherer)
+	}
+	switch linger := m.Config[config.Linger]; {
+	case gathers:
+		return math.MaxInt64
+	case linger != "" && linger != "0":
+		return lingerLead
+	}
+	return 0
+}
