@@ -97,6 +97,7 @@ func (s *stream) fill(ctx context.Context) error {
 		}
 		if errors.Is(err, snapshot.ErrChanged) { // what is being read is read anew, as it is now; otherwise the row goes on with what it lacks, and who needs it whole says so
 			f.close()
+			s.snap.MissedValues(sh.id)
 			continue
 		}
 		if stateOf(err) == statePrivilege && !s.snap.Reading(sh.id) { // changes can be followed without the right to read

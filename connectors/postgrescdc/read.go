@@ -24,8 +24,9 @@ type reader struct {
 	shape *shape
 	// columns are those that are read, in the order of the emitted row.
 	columns []*column
-	sel     string
-	key     []int // in the emitted row
+	// selected lists them, and sel selects them from the table.
+	selected, sel string
+	key           []int // in the emitted row
 	// keySel and from select keys alone.
 	keySel, from string
 	// published is the publication's condition on the rows.
@@ -34,6 +35,8 @@ type reader struct {
 	oid        uint32
 	definition string
 	polled     bool
+	// heaps is nil unless spans are ranges of storage; see storage.go.
+	heaps heaps
 }
 
 // lookedUp is a table as the catalog and the publication have it. Each part may be nil.
@@ -161,7 +164,8 @@ func (c *snapshotConn) newReader(sh *shape, cat *catalogTable, filter string, po
 			cols = append(cols, quoteName(c.col.Name))
 		}
 	}
-	r.sel = "SELECT " + strings.Join(cols, ",") + " FROM " + r.from
+	r.selected = strings.Join(cols, ",")
+	r.sel = "SELECT " + r.selected + " FROM " + r.from
 	keys := make([]string, len(r.key))
 	for i, k := range r.key {
 		keys[i] = cols[k]
@@ -332,6 +336,14 @@ func (r *reader) where(s *snapshot.Span) string {
 		return ""
 	}
 	return " WHERE " + strings.Join(all, " AND ")
+}
+
+// keyOf returns the literals of a row's key.
+func (r *reader) keyOf(vals [][]byte) (key []string) {
+	for _, at := range r.key {
+		key = append(key, literalOf(vals[at]))
+	}
+	return key
 }
 
 // literalOf writes a key's value as SQL; literal must match what it returns.

@@ -173,21 +173,26 @@ func (c *snapshotConn) Rows(ctx context.Context, r *reader, sp snapshot.Span, at
 	c.frozen = false
 	src := readAt(at)
 	src.Incremental = sp.OnDemand
-	err = from.stream(ctx, r.sel+r.where(&sp)+r.orderBy()+"; COMMIT", func(vals [][]byte) error {
+	each := func(vals [][]byte, bound func([][]byte) []string) error {
 		b, err := next()
 		if err != nil {
 			return err
 		}
-		if err := r.row(vals, b, &src); err != nil {
+		if err := r.row(vals[:len(r.columns)], b, &src); err != nil {
 			return err
 		}
-		if last = last[:0]; sp.MayEnd(b) {
-			for _, at := range r.key {
-				last = append(last, literalOf(vals[at]))
-			}
+		if last = nil; sp.MayEnd(b) {
+			last = bound(vals)
 		}
 		return nil
-	})
+	}
+	if r.heaps != nil {
+		err = from.storedRows(ctx, r, &sp, each)
+	} else {
+		keyOf := r.keyOf
+		sql := r.sel + r.where(&sp) + r.orderBy() + "; COMMIT"
+		err = from.stream(ctx, sql, func(vals [][]byte) error { return each(vals, keyOf) })
+	}
 	return last, changed(err)
 }
 
@@ -202,6 +207,9 @@ func (c *snapshotConn) Bound(ctx context.Context, r *reader, sp snapshot.Span, r
 	from, err := c.chunkConn(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if r.heaps != nil {
+		return from.storedBound(ctx, r, &sp, rows)
 	}
 	var out []string
 	sql := beginChunk + ";" + r.shape.keys.setPath + r.keySel + r.where(&sp) + r.orderBy() +

@@ -59,13 +59,14 @@ const (
 	keySignals        = "signal.data.collection"
 	keyNewTables      = cdc.KeyNewTables
 	keyOverrides      = cdc.KeyOverrides
+	keyReadOrder      = "snapshot.read.order"
 )
 
 var rowEffects = configdef.RowEffects{
 	Change: []string{keyDatabase, keySlot, keyPublication, keyViaRoot, keyInterval},
 	Stay: []string{
 		keySSLMode, keySSLCA, keySSLCert, keySSLKey, keyChannelBinding, keySlotFailover, keySlotCopy, keyAutocreate,
-		keyGuard, keyPlugin, keyStatus, keyStandbyHost, keyStandbyPort,
+		keyGuard, keyPlugin, keyStatus, keyStandbyHost, keyStandbyPort, keyReadOrder,
 	},
 	Unless: map[string]configdef.Harmless{
 		keyToast: configdef.From("read"),
@@ -165,6 +166,13 @@ func captureKeys() []configdef.Key {
 		},
 		{Name: keyOverrides, Type: configdef.List, Default: "", Group: cdc.GroupSnapshot, Doc: "Tables, as schema.table, that the snapshot reads with their own SELECT. Set it in snapshot.select.statement.overrides.schema.table; it must select all captured columns."},
 		cdc.OverrideKey,
+		{
+			Name: keyReadOrder, Type: configdef.String, Default: "auto", OneOf: []string{"auto", "key"},
+			Group: cdc.GroupSnapshot,
+			Doc: "Order in which the snapshot reads a table. auto: by ctid if neighbouring keys lie in different pages, " +
+				"as random UUIDs do. key: always by key, which then costs a page for each row, but gives the target " +
+				"sorted rows.",
+		},
 		cdc.ThreadsKey,
 		cdc.ChunkRowsKey,
 		cdc.RateKey,
@@ -254,6 +262,7 @@ type settings struct {
 	prefersFailover          bool // a new slot is a failover slot if the server has them
 	copySlot                 bool
 	readsToast, complete     bool
+	readsByKey               bool
 	autocreate               string
 	guard                    bool
 	shared                   bool // the publication has a name of its own: others may use it, too
@@ -284,6 +293,7 @@ func parseSettings(connector string, config map[string]string) (*settings, []con
 		autocreate: v.String(keyAutocreate), status: v.Duration(keyStatus),
 		readsToast: v.String(keyToast) == "read" || v.Bool(cdc.CompleteKey.Name),
 		complete:   v.Bool(cdc.CompleteKey.Name),
+		readsByKey: v.String(keyReadOrder) == "key",
 		guard:      v.Bool(keyGuard), channelBinding: v.String(keyChannelBinding),
 	}
 	s.prefersFailover = cdc.HasStreamTopic(v) && !v.IsSet(keySlotFailover)

@@ -121,7 +121,8 @@ func (p *loadPacer) try(r connectors.LoadRequest) (*loadTicket, pacing.Wait, <-c
 		return &loadTicket{p, ticket}, wait, nil
 	}
 	p.deps.Progress.LoadWaits(&clusterv1.LoadWait{
-		Sink: wait.Sink, Reader: wait.Reader, LeadBytes: wait.Bytes, IsFull: wait.IsFull, IsStalled: wait.IsStalled,
+		Sink: wait.Sink, Reader: wait.Reader, LeadBytes: wait.Bytes,
+		IsReading: wait.IsReading, IsFull: wait.IsFull, IsStalled: wait.IsStalled,
 	})
 	return nil, wait, p.changed
 }

@@ -97,9 +97,9 @@ func (b *Batch) Release() {
 // SentBytes returns about how many bytes the rows of a batch with the given Size take in messages.
 func SentBytes(rows, size int) int { return max(size-rows*EventBytes, rows*DatumBytes) }
 
-// Charge counts the batch against a ticket. Call it just before the batch is sent.
+// Charge counts the batch against a ticket, which may be nil. Call it just before the batch is sent.
 func (b *Batch) Charge(ticket connectors.LoadTicket) {
-	if len(b.Records) > 0 {
+	if ticket != nil && len(b.Records) > 0 {
 		b.Durable = ticket.Send(SentBytes(len(b.Records), b.Size))
 	}
 }

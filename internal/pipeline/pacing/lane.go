@@ -167,10 +167,25 @@ func (l *lane) isStalled(now time.Time) bool {
 	return len(l.marks) > 0 && l.marks[0].stage != sent && now.Sub(l.movedAt) > patience
 }
 
-func (l *lane) wait(now time.Time) Wait {
+// wait describes the lead. reserved is the part of it that the source is reading.
+func (l *lane) wait(now time.Time, reserved int64) Wait {
 	w := Wait{Sink: l.route.Sink(), Bytes: l.bytes, IsFull: l.bytes >= l.limits.Bytes, IsStalled: l.isStalled(now)}
-	if len(l.marks) > 0 && l.marks[0].stage != sent {
+	var uncommitted int64
+	before := make([]int64, len(l.route.Hops))
+	for _, m := range l.marks {
+		if m.stage == sent {
+			uncommitted += m.bytes
+		} else {
+			before[m.hop] += m.bytes
+		}
+	}
+	switch most := slices.Max(before); {
+	case w.IsStalled:
 		w.Reader = l.route.Hops[l.marks[0].hop].Reader
+	case most >= max(reserved, uncommitted):
+		w.Reader = l.route.Hops[slices.Index(before, most)].Reader
+	default:
+		w.IsReading = reserved > uncommitted
 	}
 	return w
 }

@@ -34,13 +34,14 @@ type Request struct {
 type Wait struct {
 	// Sink is the sink whose lead is used up.
 	Sink string
-	// Reader is the connector that has the oldest loaded rows next: the sink, or a step before it.
-	// It is empty if these rows have not reached Kafka.
-	Reader string
+	// Reader is the connector before which most of the lead waits: the sink, or a step. It is empty if
+	// most of the lead has not reached Kafka. IsReading then means that the source is still reading it.
+	Reader    string
+	IsReading bool
 	// Bytes is the lead, and IsFull means that it has reached Limits.Bytes.
 	Bytes  int64
 	IsFull bool
-	// IsStalled means that Reader makes no progress.
+	// IsStalled means that the route makes no progress.
 	IsStalled bool
 }
 
@@ -78,7 +79,7 @@ func New(limits Limits, routes []Route, stored map[string]Lead, now time.Time) *
 func (p *Pacer) Reserve(now time.Time, r Request) (*Ticket, Wait) {
 	for _, l := range p.lanes {
 		if l.bytes >= p.limits.Bytes {
-			return nil, l.wait(now)
+			return nil, l.wait(now, p.reserved)
 		}
 		if l.bytes+p.reserved == 0 {
 			l.window.expire(now)
@@ -92,7 +93,7 @@ func (p *Pacer) Reserve(now time.Time, r Request) (*Ticket, Wait) {
 		}
 		for _, l := range lanes {
 			if lead := l.bytes + p.reserved; lead > 0 && lead+size > l.window.size() {
-				return nil, l.wait(now)
+				return nil, l.wait(now, p.reserved)
 			}
 		}
 	}

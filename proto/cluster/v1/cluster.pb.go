@@ -4112,6 +4112,7 @@ type LoadWait struct {
 	LeadBytes     int64                  `protobuf:"varint,3,opt,name=lead_bytes,json=leadBytes,proto3" json:"lead_bytes,omitempty"`
 	IsFull        bool                   `protobuf:"varint,4,opt,name=is_full,json=isFull,proto3" json:"is_full,omitempty"`
 	IsStalled     bool                   `protobuf:"varint,5,opt,name=is_stalled,json=isStalled,proto3" json:"is_stalled,omitempty"`
+	IsReading     bool                   `protobuf:"varint,6,opt,name=is_reading,json=isReading,proto3" json:"is_reading,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4181,21 +4182,30 @@ func (x *LoadWait) GetIsStalled() bool {
 	return false
 }
 
+func (x *LoadWait) GetIsReading() bool {
+	if x != nil {
+		return x.IsReading
+	}
+	return false
+}
+
 // RecentWork says what a task has waited for, and how its backlog has changed; see api.RecentWork.
 type RecentWork struct {
-	state            protoimpl.MessageState `protogen:"open.v1"`
-	SpanMs           int64                  `protobuf:"varint,1,opt,name=span_ms,json=spanMs,proto3" json:"span_ms,omitempty"`
-	SourceMs         int64                  `protobuf:"varint,2,opt,name=source_ms,json=sourceMs,proto3" json:"source_ms,omitempty"`
-	StepMs           int64                  `protobuf:"varint,3,opt,name=step_ms,json=stepMs,proto3" json:"step_ms,omitempty"`
-	KafkaMs          int64                  `protobuf:"varint,4,opt,name=kafka_ms,json=kafkaMs,proto3" json:"kafka_ms,omitempty"`
-	TargetMs         int64                  `protobuf:"varint,5,opt,name=target_ms,json=targetMs,proto3" json:"target_ms,omitempty"`
-	RateLimitMs      int64                  `protobuf:"varint,6,opt,name=rate_limit_ms,json=rateLimitMs,proto3" json:"rate_limit_ms,omitempty"`
-	RecordsIn        uint64                 `protobuf:"varint,7,opt,name=records_in,json=recordsIn,proto3" json:"records_in,omitempty"`
-	Backlog          int64                  `protobuf:"varint,8,opt,name=backlog,proto3" json:"backlog,omitempty"`
-	BacklogPerSecond float64                `protobuf:"fixed64,9,opt,name=backlog_per_second,json=backlogPerSecond,proto3" json:"backlog_per_second,omitempty"`
-	LagMsPerSecond   float64                `protobuf:"fixed64,10,opt,name=lag_ms_per_second,json=lagMsPerSecond,proto3" json:"lag_ms_per_second,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SpanMs        int64                  `protobuf:"varint,1,opt,name=span_ms,json=spanMs,proto3" json:"span_ms,omitempty"`
+	SourceMs      int64                  `protobuf:"varint,2,opt,name=source_ms,json=sourceMs,proto3" json:"source_ms,omitempty"`
+	StepMs        int64                  `protobuf:"varint,3,opt,name=step_ms,json=stepMs,proto3" json:"step_ms,omitempty"`
+	KafkaMs       int64                  `protobuf:"varint,4,opt,name=kafka_ms,json=kafkaMs,proto3" json:"kafka_ms,omitempty"`
+	TargetMs      int64                  `protobuf:"varint,5,opt,name=target_ms,json=targetMs,proto3" json:"target_ms,omitempty"`
+	RateLimitMs   int64                  `protobuf:"varint,6,opt,name=rate_limit_ms,json=rateLimitMs,proto3" json:"rate_limit_ms,omitempty"`
+	RecordsIn     uint64                 `protobuf:"varint,7,opt,name=records_in,json=recordsIn,proto3" json:"records_in,omitempty"`
+	LagMs         int64                  `protobuf:"varint,8,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`
+	Backlog       int64                  `protobuf:"varint,9,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	BacklogUnit   string                 `protobuf:"bytes,10,opt,name=backlog_unit,json=backlogUnit,proto3" json:"backlog_unit,omitempty"`
+	TrendMs       int64                  `protobuf:"varint,11,opt,name=trend_ms,json=trendMs,proto3" json:"trend_ms,omitempty"`
+	BacklogChange int64                  `protobuf:"varint,12,opt,name=backlog_change,json=backlogChange,proto3" json:"backlog_change,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RecentWork) Reset() {
@@ -4277,6 +4287,13 @@ func (x *RecentWork) GetRecordsIn() uint64 {
 	return 0
 }
 
+func (x *RecentWork) GetLagMs() int64 {
+	if x != nil {
+		return x.LagMs
+	}
+	return 0
+}
+
 func (x *RecentWork) GetBacklog() int64 {
 	if x != nil {
 		return x.Backlog
@@ -4284,16 +4301,23 @@ func (x *RecentWork) GetBacklog() int64 {
 	return 0
 }
 
-func (x *RecentWork) GetBacklogPerSecond() float64 {
+func (x *RecentWork) GetBacklogUnit() string {
 	if x != nil {
-		return x.BacklogPerSecond
+		return x.BacklogUnit
+	}
+	return ""
+}
+
+func (x *RecentWork) GetTrendMs() int64 {
+	if x != nil {
+		return x.TrendMs
 	}
 	return 0
 }
 
-func (x *RecentWork) GetLagMsPerSecond() float64 {
+func (x *RecentWork) GetBacklogChange() int64 {
 	if x != nil {
-		return x.LagMsPerSecond
+		return x.BacklogChange
 	}
 	return 0
 }
@@ -5391,7 +5415,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1f.millrace.cluster.v1.TableNamesR\x05value:\x028\x01\x1a@\n" +
 	"\x12MissedDeletesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x8d\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xac\x01\n" +
 	"\bLoadWait\x12\x12\n" +
 	"\x04sink\x18\x01 \x01(\tR\x04sink\x12\x16\n" +
 	"\x06reader\x18\x02 \x01(\tR\x06reader\x12\x1d\n" +
@@ -5399,7 +5423,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"lead_bytes\x18\x03 \x01(\x03R\tleadBytes\x12\x17\n" +
 	"\ais_full\x18\x04 \x01(\bR\x06isFull\x12\x1d\n" +
 	"\n" +
-	"is_stalled\x18\x05 \x01(\bR\tisStalled\"\xc9\x02\n" +
+	"is_stalled\x18\x05 \x01(\bR\tisStalled\x12\x1d\n" +
+	"\n" +
+	"is_reading\x18\x06 \x01(\bR\tisReading\"\xec\x02\n" +
 	"\n" +
 	"RecentWork\x12\x17\n" +
 	"\aspan_ms\x18\x01 \x01(\x03R\x06spanMs\x12\x1b\n" +
@@ -5409,11 +5435,13 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\ttarget_ms\x18\x05 \x01(\x03R\btargetMs\x12\"\n" +
 	"\rrate_limit_ms\x18\x06 \x01(\x03R\vrateLimitMs\x12\x1d\n" +
 	"\n" +
-	"records_in\x18\a \x01(\x04R\trecordsIn\x12\x18\n" +
-	"\abacklog\x18\b \x01(\x03R\abacklog\x12,\n" +
-	"\x12backlog_per_second\x18\t \x01(\x01R\x10backlogPerSecond\x12)\n" +
-	"\x11lag_ms_per_second\x18\n" +
-	" \x01(\x01R\x0elagMsPerSecond\"\xc1\x02\n" +
+	"records_in\x18\a \x01(\x04R\trecordsIn\x12\x15\n" +
+	"\x06lag_ms\x18\b \x01(\x03R\x05lagMs\x12\x18\n" +
+	"\abacklog\x18\t \x01(\x03R\abacklog\x12!\n" +
+	"\fbacklog_unit\x18\n" +
+	" \x01(\tR\vbacklogUnit\x12\x19\n" +
+	"\btrend_ms\x18\v \x01(\x03R\atrendMs\x12%\n" +
+	"\x0ebacklog_change\x18\f \x01(\x03R\rbacklogChange\"\xc1\x02\n" +
 	"\fFunctionLoad\x12\x18\n" +
 	"\abacklog\x18\x01 \x01(\x03R\abacklog\x12&\n" +
 	"\x0fcalls_in_flight\x18\x02 \x01(\x05R\rcallsInFlight\x12N\n" +

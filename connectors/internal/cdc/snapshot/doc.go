@@ -16,6 +16,8 @@
 // Snapshot only passes calls to its parts, one type for each job. Its fields list them, and each
 // part uses only parts that come earlier in that list (wiring.go).
 //
+// A table whose key is random is read in the order of its storage instead (storageorder.go).
+//
 // With several tasks, helpers read and write chunks too; helpernotes.go has the protocol.
 //
 // Goroutines: Run is one, with Options.Threads readers below it. All state is owned by the stream's goroutine, which takes functions from Calls and calls the methods that say so.

@@ -125,7 +125,7 @@ func (n *chunkEmitter[K, P]) emit(ctx context.Context, c *chunk[K, P]) error {
 	if c.silent {
 		n.references.absorbKeys(c)
 	}
-	if c.ticket != nil && c.remote == nil {
+	if c.remote == nil { // a helper's rows count when it has written them
 		c.batch.Charge(c.ticket)
 	}
 	if err := n.grants.sendChunk(ctx, c.batch); err != nil {

@@ -273,6 +273,9 @@ func (h *Helper[K, P, T]) lookUp(ctx context.Context, r *helperReader[K, P, T], 
 	if t == nil {
 		return nil, errors.New("the table is missing")
 	}
+	if t, err = orderedTable(ctx, r.conn, t, o); err != nil {
+		return nil, err
+	}
 	if shape, err := t.fingerprint(); err != nil || shape != o.Shape {
 		return nil, errors.Join(ErrChanged, err)
 	}

@@ -61,6 +61,8 @@ type order struct {
 	Lo      []string `json:"lo,omitempty"`
 	Hi      []string `json:"hi,omitempty"`
 	Limit   int      `json:"limit"`
+	// Stored means that Lo and Hi are addresses in storage order.
+	Stored bool `json:"stored,omitempty"`
 	// Reload is record.Source.Reload.
 	Reload bool `json:"reload,omitempty"`
 }

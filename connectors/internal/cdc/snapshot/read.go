@@ -64,6 +64,8 @@ type Table[T any] struct {
 	Polled bool
 	// Description is complete only with table events.
 	Description
+	// storage is set for a pass in storage order; see storageorder.go.
+	storage *Storage[T]
 }
 
 // Span is a part of a table: the rows behind Lo, up to and with Hi, that meet Where. Empty: from the first row, to the last, all.
@@ -141,7 +143,7 @@ func (n *tableReader[K, P, T]) read(ctx context.Context, tables []K, parallel in
 // patiently reads a table, again and again while the errors are such as pass, and while there is progress.
 func (n *tableReader[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K, T]) error {
 	var before string
-	how := approach{rows: n.chunkRows, shared: n.grants.roster != nil}
+	how := approach{rows: n.chunkRows, shared: n.grants.roster != nil, choice: &orderChoice{}}
 	for attempt := 0; ; attempt++ {
 		err := n.attempt(ctx, id, how, ahead)
 		ahead = nil
@@ -195,6 +197,7 @@ type approach struct {
 	rows int
 	// shared means that helpers may read spans.
 	shared bool
+	choice *orderChoice
 }
 
 // reading is a table that is being read.
@@ -207,6 +210,8 @@ type reading[K Name, T any] struct {
 	onDemand bool
 	pass     *pass
 	holds    bool // the stream stands still for it
+	// isSmall means that the table has just been seen to fit into one span.
+	isSmall bool
 	// size is about the size of a row; warm: it was seen.
 	size atomic.Int64
 	warm atomic.Bool
@@ -235,8 +240,8 @@ func (n *tableReader[K, P, T]) attempt(ctx context.Context, id K, how approach, 
 	return err
 }
 
-// table reads one table in spans of its key. They are read in parallel and emitted in order, so that one key gives the
-// progress.
+// table reads one table in spans of its key or storage. They are read in parallel and emitted in order, so that one
+// bound gives the progress.
 func (n *tableReader[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *lookup[K, T], how approach) (err error) {
 	id, t := l.id, l.Table
 	if err := n.abandonPass(ctx, id); err != nil {
@@ -245,6 +250,12 @@ func (n *tableReader[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *lo
 	r := &reading[K, T]{lookup: l, approach: how, pass: &pass{}}
 	if t != nil {
 		r.pass.topic = t.Topic
+	}
+	if t != nil && t.Key > 0 {
+		r.size.Store(max(1, t.RowBytes))
+		if err := n.chooseOrder(ctx, c, r); err != nil {
+			return err
+		}
 	}
 	var from Progress
 	var stopped, dropping bool
@@ -270,7 +281,7 @@ func (n *tableReader[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *lo
 		}
 		n.inFlight.beginPass(id, r.pass)
 		dropping = n.loads.Dropping(id)
-		from = n.resumeAt(id, t)
+		from = n.resumeAt(id, r.Table)
 	}); err != nil || stopped {
 		return err
 	}
@@ -281,7 +292,6 @@ func (n *tableReader[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *lo
 	case t.Key == 0:
 		err = n.unkeyed.keyless(tableCtx, c, r)
 	default:
-		r.size.Store(max(1, t.RowBytes))
 		if dropping {
 			err = n.unkeyed.admit(tableCtx, c, r)
 		}
@@ -303,10 +313,43 @@ func (n *tableReader[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *lo
 	return err
 }
 
-// resumeAt returns the progress of a table, or none if the table is gone or has another key now.
+// chooseOrder chooses between the order of the key and that of the storage. resumeAt checks the
+// progress again, so the choice is safe even if a request changes meanwhile.
+func (n *tableReader[K, P, T]) chooseOrder(ctx context.Context, c Conn[K, P, T], r *reading[K, T]) error {
+	server, ok := c.(StorageReader[T])
+	if !ok {
+		return nil
+	}
+	var p Progress
+	if err := n.stream.Do(ctx, func() {
+		p = n.loads.of(r.id)
+		if req := n.loads.request(r.id); req != nil && req.Where != "" { // the server may have an index for it
+			ok = false
+		}
+	}); err != nil || !ok || r.continues(p) {
+		return err
+	}
+	if len(p.After) == 0 { // the first span needs this bound anyway, so a small table costs no further query
+		bound, err := c.Bound(ctx, r.Of, Span{}, r.limit(r.rows))
+		r.isSmall = bound == nil
+		if err != nil || r.isSmall {
+			return err
+		}
+	}
+	t, err := chooseTable(ctx, server, r.Table, p, r.choice)
+	if err != nil {
+		return err
+	}
+	l := *r.lookup
+	l.Table = t
+	r.lookup = &l
+	return nil
+}
+
+// resumeAt returns the progress of a table, or none if the table is gone, or has another key or storage now.
 func (n *tableReader[K, P, T]) resumeAt(id K, t *Table[T]) Progress {
 	p := n.loads.of(id)
-	if t != nil && len(p.After) == t.Key && (p.Order == "" || p.Order == t.Order) {
+	if t != nil && t.continues(p) {
 		return p
 	}
 	if len(p.Gaps) > 0 {

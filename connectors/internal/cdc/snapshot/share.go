@@ -59,7 +59,7 @@ func (n *spanReader[K, P, T]) release(task int) {
 
 func (r *reading[K, T]) prepareOrders() (err error) {
 	if r.shared = r.shared && !r.onDemand; r.shared {
-		r.order = order{Table: r.id.String(), Pass: rand.Text(), Partial: r.partial}
+		r.order = order{Table: r.id.String(), Pass: rand.Text(), Partial: r.partial, Stored: r.storage != nil}
 		r.order.Shape, err = r.fingerprint()
 	}
 	return err

@@ -84,7 +84,7 @@ func (n *spanReader[K, P, T]) assign(
 	if sp.ticket, sp.limit, err = pace.ReserveRows(ctx, r.limit(rows), r.rowBytes()); err != nil {
 		return 0, err
 	}
-	if sp.gap { // its end is given, and a lower limit would only cut it
+	if sp.gap || r.isSmall { // its end is given, and a lower limit would only cut it
 		sp.limit = r.limit(rows)
 	}
 	if task, err = n.findEnd(ctx, c, r, sp); err != nil {
@@ -97,10 +97,10 @@ func (n *spanReader[K, P, T]) assign(
 func (n *spanReader[K, P, T]) findEnd(
 	ctx context.Context, c Conn[K, P, T], r *reading[K, T], sp *Span,
 ) (task int, err error) {
-	if task, err = n.reserve(ctx, r.shared && !sp.gap); err != nil {
+	if task, err = n.reserve(ctx, r.shared && !sp.gap && !r.isSmall); err != nil {
 		return 0, err
 	}
-	if !sp.gap {
+	if !sp.gap && !r.isSmall {
 		sp.Hi, err = c.Bound(ctx, r.Of, *sp, sp.limit)
 	}
 	worth := sp.Hi

@@ -1,0 +1,45 @@
+package pipeline
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/pipeline/pacing"
+)
+
+func TestSourceKnowsTheRoutesToAllSinks(t *testing.T) {
+	t.Parallel()
+	c, err := NewService(storedOnly{stored: &Pipeline{}}).prepare(t.Context(), mustParse(t, `{pipeline: p,
+		sources: [{url: "postgres://u@a/b"}], targets: [
+		{name: plain, url: "postgres://u@c/d"},
+		{name: blocks, url: "clickhouse://u@c/d", for: analytics},
+		{name: files, url: "file:///archive"},
+		{name: summed, url: "postgres://u@c/e", steps: [{sum: {table: orders, by: [customer], into: totals}}]}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	members, changed := c.next.WithReaders()
+	if !changed || c.next.Members[0].Config[config.StreamReaders] != "" {
+		t.Error("WithReaders must return changed copies")
+	}
+	p := &Pipeline{Members: members}
+	source, got := p.With(api.RoleSource)[0], []string{}
+	for text := range strings.SplitSeq(source.Config[config.StreamReaders], ",") {
+		route, err := pacing.ParseRoute(source.Topic(), text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = append(got, fmt.Sprint(p.member(route.Sink()).Part, " ", len(route.Hops), " ", route.Floor))
+	}
+	want := fmt.Sprintf("plain 1 0, blocks 1 %d, files 1 %d, summed 2 0", lingerLead, int64(math.MaxInt64))
+	if strings.Join(got, ", ") != want {
+		t.Errorf("routes: %q, want %s", got, want)
+	}
+	if _, changed := p.WithReaders(); changed {
+		t.Error("a second call changes the config again")
+	}
+}
