@@ -214,7 +214,7 @@ func (t *loadTicket) Bytes() int { return int(t.ticket.Bytes) }
 
 func (t *loadTicket) Send(bytes int) (durable func()) {
 	var id pacing.BatchID
-	t.p.update(func(pacer *pacing.Pacer) { id = pacer.Send(t.ticket, int64(bytes)) })
+	t.p.update(func(pacer *pacing.Pacer) { id = pacer.Send(time.Now(), t.ticket, int64(bytes)) })
 	return func() {
 		t.p.update(func(pacer *pacing.Pacer) { pacer.Commit(time.Now(), id) })
 		select {

@@ -65,8 +65,8 @@ func newLane(route Route, limits Limits, stored Lead, now time.Time) *lane {
 	return l
 }
 
-func (l *lane) add(id BatchID, bytes int64, s start) {
-	l.marks = append(l.marks, mark{id: id, bytes: bytes, start: s})
+func (l *lane) add(now time.Time, id BatchID, bytes int64, s start) {
+	l.marks = append(l.marks, mark{id: id, bytes: bytes, start: l.window.send(now, s, l.bytes)})
 	l.bytes += bytes
 }
 

@@ -99,7 +99,7 @@ func (p *Pacer) Reserve(now time.Time, r Request) (*Ticket, Wait) {
 	}
 	t := &Ticket{Bytes: size, unused: size}
 	for _, l := range p.lanes {
-		t.starts = append(t.starts, l.window.start(l.bytes+p.reserved))
+		t.starts = append(t.starts, l.window.start(now, l.bytes+p.reserved))
 	}
 	p.reserved += size
 	return t, Wait{}
@@ -116,13 +116,13 @@ func (p *Pacer) pacemakers(now time.Time) []*lane {
 }
 
 // Send counts a batch that the reader of a ticket passes to its task. It may exceed the ticket.
-func (p *Pacer) Send(t *Ticket, bytes int64) BatchID {
+func (p *Pacer) Send(now time.Time, t *Ticket, bytes int64) BatchID {
 	used := min(bytes, t.unused)
 	t.unused -= used
 	p.reserved -= used
 	p.last++
 	for i := 0; i < len(p.lanes) && bytes > 0; i++ {
-		p.lanes[i].add(p.last, bytes, t.starts[i])
+		p.lanes[i].add(now, p.last, bytes, t.starts[i])
 	}
 	return p.last
 }

@@ -43,9 +43,17 @@ type world struct {
 	readers []*reader
 	// sourceRate is in bytes per second, and credit what the source may still read.
 	sourceRate, credit int64
-	ends               map[string]int64
-	now                time.Time
-	wait               Wait
+	// reads are the open chunks, each of which takes readTime.
+	reads    []read
+	readTime time.Duration
+	ends     map[string]int64
+	now      time.Time
+	wait     Wait
+}
+
+type read struct {
+	ticket *Ticket
+	end    time.Time
 }
 
 func sink(name string, rate int64) *reader { return &reader{Hop: Hop{"stream", name}, rate: rate} }
@@ -72,19 +80,23 @@ func (w *world) run(d time.Duration, over *reader) (rate, lead int64) {
 }
 
 func (w *world) load() {
-	for w.credit = min(w.credit, 0) + w.sourceRate*int64(tick)/int64(time.Second); w.credit > 0; {
+	for w.credit = min(w.credit, 0) + w.sourceRate*int64(tick)/int64(time.Second); w.credit > 0 && len(w.reads) < 4; {
 		var ticket *Ticket
 		if ticket, w.wait = w.pacer.Reserve(w.now, Request{Bytes: chunkBytes}); ticket == nil {
 			return
 		}
 		w.credit -= ticket.Bytes
-		w.ends["stream"] += ticket.Bytes
-		w.pacer.Commit(w.now, w.pacer.Send(ticket, ticket.Bytes))
-		w.pacer.Release(ticket)
+		w.reads = append(w.reads, read{ticket, w.now.Add(w.readTime)})
 	}
 }
 
 func (w *world) step() {
+	for ; len(w.reads) > 0 && !w.reads[0].end.After(w.now); w.reads = w.reads[1:] {
+		ticket := w.reads[0].ticket
+		w.ends["stream"] += ticket.Bytes
+		w.pacer.Commit(w.now, w.pacer.Send(w.now, ticket, ticket.Bytes))
+		w.pacer.Release(ticket)
+	}
 	w.now = w.now.Add(tick)
 	look := Look{Began: w.now, Offsets: map[Hop]int64{}, Ends: w.ends}
 	for _, r := range w.readers {
@@ -130,6 +142,22 @@ func TestLongLatencyDoesNotStarveTheLoad(t *testing.T) {
 	w.run(2*time.Minute, far)
 	if _, lead := w.run(time.Minute, far); lead > far.rate*5/4 {
 		t.Errorf("after the latency has ended, the lead stays at %d bytes", lead)
+	}
+}
+
+func TestDistantSourceSoonReadsWholeChunks(t *testing.T) {
+	target := sink("target", 100*mib)
+	target.latency = 50 * time.Millisecond
+	w := newWorld(defaults, []*reader{target})
+	w.readTime = time.Second
+	w.run(3*time.Second, target)
+	if got, _ := w.run(10*time.Second, target); got < 4*chunkBytes*85/100 {
+		t.Errorf("the load has %d bytes a second", got)
+	}
+	target.rate = mib / 2
+	w.run(time.Minute, target)
+	if got, lead := w.run(time.Minute, target); got < target.rate*8/10 || lead > target.rate*9/4 {
+		t.Errorf("a slow sink gets %d bytes a second, with a lead of %d", got, lead)
 	}
 }
 
@@ -220,7 +248,7 @@ func TestReadThatHoldsTheLogWaitsOnlyAtTheLimit(t *testing.T) {
 			}
 			return
 		}
-		w.pacer.Send(ticket, ticket.Bytes)
+		w.pacer.Send(w.now, ticket, ticket.Bytes)
 		sent += ticket.Bytes
 	}
 }

@@ -23,21 +23,31 @@ type window struct {
 	limits Limits
 	floor  int64
 	// rate is in bytes per second.
-	rate    float64
-	latency time.Duration
+	rate float64
+	// latency is the least time from a chunk's send to its delivery, and readTime that before its send.
+	latency, readTime time.Duration
 	// delivered counts the bytes that the sink has passed. deliveredAt is the time of the last ones,
-	// or the end of an idle time.
-	delivered   int64
-	deliveredAt time.Time
-	probedAt    time.Time
+	// or the start of a load. busyAt is the same, but also advances when an idle sink gets work.
+	delivered           int64
+	deliveredAt, busyAt time.Time
+	probedAt            time.Time
 	// isProbing keeps the lead at the floor until the latency is measured.
 	isProbing bool
 }
 
-// start is the state of a window when a chunk is reserved.
+// count is the number of delivered bytes at a time.
+type count struct {
+	bytes int64
+	at    time.Time
+}
+
+// start has the counts from which a chunk measures the rate.
 type start struct {
-	delivered   int64
-	deliveredAt time.Time
+	// reserved gives the rate of the whole route. sent leaves out the time for reading, so a distant
+	// source need not double its lead for many round trips.
+	reserved, sent count
+	reservedAt     time.Time
+	readTime       time.Duration
 	// isProbe means that the chunk waits behind almost no loaded rows.
 	isProbe bool
 }
@@ -46,11 +56,12 @@ func newWindow(limits Limits, floor int64, now time.Time) window {
 	if limits.Time == 0 {
 		floor = limits.Bytes
 	}
-	return window{limits: limits, floor: max(floor, windowMin), deliveredAt: now}
+	return window{limits: limits, floor: max(floor, windowMin), deliveredAt: now, busyAt: now}
 }
 
+// leadTime returns the work that the lead may contain. Chunks that are being read delay no change yet.
 func (w *window) leadTime() time.Duration {
-	return max(w.limits.Time, w.latency+min(w.latency, queueMax))
+	return max(w.limits.Time, w.latency+min(w.latency, queueMax)) + min(w.readTime, queueMax)
 }
 
 // size returns the allowed lead in bytes.
@@ -65,36 +76,50 @@ func (w *window) size() int64 {
 // expire forgets the rate after an idle time, because the next table may be much slower.
 func (w *window) expire(now time.Time) {
 	if now.Sub(w.deliveredAt) > w.leadTime() {
-		w.rate, w.latency, w.isProbing = 0, 0, false
+		w.rate, w.latency, w.readTime, w.isProbing = 0, 0, 0, false
 	}
 	w.deliveredAt = now
 }
 
 // start notes the reservation of a chunk. lead is the lead before it.
-func (w *window) start(lead int64) start {
-	return start{delivered: w.delivered, deliveredAt: w.deliveredAt, isProbe: w.size() <= w.floor && lead < w.floor}
+func (w *window) start(now time.Time, lead int64) start {
+	isProbe := w.size() <= w.floor && lead < w.floor
+	return start{reserved: count{w.delivered, w.deliveredAt}, reservedAt: now, isProbe: isProbe}
+}
+
+// send completes the start of a chunk that has been read. lead is the part of the lead that was sent
+// before it.
+func (w *window) send(now time.Time, s start, lead int64) start {
+	if lead == 0 {
+		w.busyAt = now
+	}
+	s.sent, s.readTime = count{w.delivered, w.busyAt}, now.Sub(s.reservedAt)
+	return s
+}
+
+func (w *window) rateSince(now time.Time, from count) float64 {
+	return float64(w.delivered-from.bytes) / max(now.Sub(from.at), time.Millisecond).Seconds()
 }
 
 // deliver counts bytes that the sink has passed, and takes a sample from the newest of their chunks.
 func (w *window) deliver(now time.Time, bytes int64, newest start) {
 	w.delivered += bytes
-	w.deliveredAt = now
-	took := now.Sub(newest.deliveredAt)
-	if newest.deliveredAt.IsZero() || took <= 0 {
+	w.deliveredAt, w.busyAt = now, now
+	if newest.reserved.at.IsZero() {
 		return
 	}
-	rate := float64(w.delivered-newest.delivered) / took.Seconds()
+	took, rate := now.Sub(newest.sent.at), max(w.rateSince(now, newest.reserved), w.rateSince(now, newest.sent))
 	switch {
 	case newest.isProbe:
-		w.latency, w.probedAt = took, now
+		w.latency, w.readTime, w.probedAt = took, newest.readTime, now
 		if !w.isProbing { // a probe that interrupts a load says nothing about the sink's rate
 			w.rate = rate
 		}
 		w.isProbing = false
 	case w.isProbing:
 	default:
-		w.rate, w.latency = rate, min(w.latency, took)
+		w.rate, w.latency, w.readTime = rate, min(w.latency, took), min(w.readTime, newest.readTime)
 		// Without another probe, the load's own queue could hide that the latency has fallen.
-		w.isProbing = w.leadTime() > w.limits.Time && now.Sub(w.probedAt) > probeEvery*w.leadTime()
+		w.isProbing = 2*w.latency > w.limits.Time && now.Sub(w.probedAt) > probeEvery*w.leadTime()
 	}
 }
