@@ -92,7 +92,8 @@ func (cat *tableCatalog) checkInterruptedSwap(ctx context.Context, table string)
 // read reads the table's columns; none: there is no such table. What is known of them stays when
 // they are as they were.
 func (cat *tableCatalog) read(ctx context.Context, tgt *target) error {
-	rows, err := cat.db.query(ctx, "SELECT name, type, default_kind, toString(is_in_sorting_key), toString(is_in_sorting_key OR is_in_partition_key OR is_in_sampling_key), default_expression FROM system.columns WHERE database=currentDatabase() AND table="+literal(tgt.name))
+	rows, err := cat.db.describe(ctx, systemColumns, "name, type, default_kind, toString(is_in_sorting_key), "+
+		"toString(is_in_sorting_key OR is_in_partition_key OR is_in_sampling_key), default_expression", tgt.name)
 	if err != nil {
 		return fmt.Errorf("cannot read the columns of %s: %w", tgt.name, err)
 	}
@@ -137,14 +138,14 @@ func (cat *tableCatalog) markArranged(ctx context.Context, tgt *target) error {
 	if cat.cfg.serverVersion < tokens || !slices.ContainsFunc(tgt.columns, added) {
 		return nil
 	}
-	rows, err := cat.db.query(ctx, "SELECT name FROM system.columns WHERE database=currentDatabase() AND table="+
-		literal(tgt.name)+" AND endsWith(comment, "+literal(arrangedComment)+")")
+	rows, err := cat.db.describe(ctx, systemColumns, "toString(endsWith(comment, "+literal(arrangedComment)+"))", tgt.name)
+	isArranged := slices.ContainsFunc(rows, func(r []string) bool { return r[0] == "1" })
 	if err != nil {
 		tgt.told = nil // the next read starts again
 		return fmt.Errorf("cannot read the columns of %s: %w", tgt.name, err)
 	}
 	for to := range tgt.columns {
-		if c := &tgt.columns[to]; len(rows) > 0 && added(*c) {
+		if c := &tgt.columns[to]; isArranged && added(*c) {
 			c.sorting, tgt.arranged = false, append(tgt.arranged, to)
 		}
 	}
@@ -181,7 +182,7 @@ func (cat *tableCatalog) readPlacing(ctx context.Context, tgt *target) error {
 	}
 	var read []string
 	if cat.cfg.serverVersion >= firstTTL {
-		rows, err := cat.db.query(ctx, "SELECT engine_full"+fromTables(tgt.name))
+		rows, err := cat.db.describe(ctx, systemTables, "engine_full", tgt.name)
 		if err != nil {
 			return fmt.Errorf("cannot read the TTL of %s: %w", tgt.name, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/millrace/millrace/connectors"
@@ -169,7 +171,7 @@ func inProcess(t *testing.T) kitchen {
 	must(t, err)
 	return kitchen{
 		version: versionOf(version),
-		serve:   library{name, t.TempDir(), new(bool)},
+		serve:   library{name, t.TempDir(), new(atomic.Bool)},
 		rows: func(t testing.TB, q string) []string {
 			out, err := ask(name, q, "TSV")
 			if err != nil {
@@ -186,13 +188,11 @@ func inProcess(t *testing.T) kitchen {
 // library is the server of a task that writes in process.
 type library struct {
 	database, dir string
-	any           *bool // anyPartitions was called
+	any           *atomic.Bool // anyPartitions was called
 }
 
 func (l library) anyPartitions() bool {
-	lifted := !*l.any
-	*l.any = true
-	return lifted
+	return !l.any.Swap(true)
 }
 
 func (l library) query(_ context.Context, q string) ([][]string, error) {
@@ -210,7 +210,8 @@ func (l library) query(_ context.Context, q string) ([][]string, error) {
 }
 
 func (l library) insert(_ context.Context, q, token string, block []byte) error {
-	file := filepath.Join(l.dir, "block")
+	file := filepath.Join(l.dir, rand.Text()) // tables are written concurrently
+	defer os.Remove(file)
 	if err := os.WriteFile(file, block, 0o600); err != nil {
 		return err
 	}
@@ -220,7 +221,7 @@ func (l library) insert(_ context.Context, q, token string, block []byte) error 
 	) + " FROM INFILE " + literal(file) + " COMPRESSION 'none' SETTINGS insert_deduplication_token=" + literal(
 		token,
 	)
-	if *l.any {
+	if l.any.Load() {
 		q += ", " + partitionsMax + "=0"
 	}
 	q += " FORMAT Native"

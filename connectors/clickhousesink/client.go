@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -20,7 +22,7 @@ import (
 	"github.com/millrace/millrace/internal/network/httpclient"
 )
 
-// server is what a task needs of ClickHouse.
+// server is what a task needs of ClickHouse. It is safe for concurrent use.
 type server interface {
 	// query runs a statement and returns the rows of its answer, if it has any.
 	query(ctx context.Context, q string) ([][]string, error)
@@ -38,7 +40,10 @@ type client struct {
 	user, password string
 	settings       url.Values
 	compress       compressor
-	packed         []byte // memory of the last insert, for the next
+	// packed has the memory of earlier inserts, as *[]byte.
+	packed sync.Pool
+	// lifted is set by anyPartitions.
+	lifted atomic.Bool
 	// version is 2508 for 25.8.
 	version int
 }
@@ -118,7 +123,7 @@ func (c *client) query(ctx context.Context, q string) ([][]string, error) {
 	if read {
 		q += " FORMAT JSONCompact"
 	}
-	b, err := c.send(ctx, c.settings, []byte(q))
+	b, err := c.send(ctx, c.querySettings(), []byte(q))
 	if err != nil || !read {
 		return nil, err
 	}
@@ -138,14 +143,19 @@ func (c *client) insert(ctx context.Context, q, token string, block []byte) erro
 		// Without tokens, rows that are equal by chance would be taken for a repetition, and lost.
 		p.Set("insert_deduplicate", "0")
 	}
-	if c.compress != nil {
-		p.Set("decompress", "1")
-		c.packed = frames(c.packed[:0], c.compress, block)
-		block = c.packed
+	if c.compress == nil {
+		_, err := c.send(ctx, p, block)
+		return err
 	}
-	_, err := c.send(ctx, p, block)
-	if err != nil {
-		c.packed = nil // a request that was given up may still read it
+	p.Set("decompress", "1")
+	packed, ok := c.packed.Get().(*[]byte)
+	if !ok {
+		packed = new([]byte)
+	}
+	*packed = frames((*packed)[:0], c.compress, block)
+	_, err := c.send(ctx, p, *packed)
+	if err == nil { // a request that was given up may still read it
+		c.packed.Put(packed)
 	}
 	return err
 }
@@ -261,11 +271,7 @@ const partitionsMax = "max_partitions_per_insert_block"
 // anyPartitions lifts the server's bound for the inserts to come; false: the user has set one. Several smaller inserts
 // would only make more parts.
 func (c *client) anyPartitions() bool {
-	if c.settings.Has(partitionsMax) {
-		return false
-	}
-	c.settings.Set(partitionsMax, "0")
-	return true
+	return !c.settings.Has(partitionsMax) && !c.lifted.Swap(true)
 }
 
 // hasCode reports whether err is one of these exceptions.

@@ -9,7 +9,7 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// compressor appends data to dst, compressed, and says by which method of ClickHouse's; it is not safe for use by several goroutines.
+// compressor appends data to dst, compressed, and says by which method of ClickHouse's.
 type compressor func(dst, data []byte) ([]byte, byte)
 
 // Methods of ClickHouse's frames.

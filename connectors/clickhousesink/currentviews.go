@@ -53,7 +53,7 @@ type currentViews struct {
 // readComment returns the comment of a table's view, or "" if the name is free. ours is false if
 // a user's table or view has the name.
 func (cv *currentViews) readComment(ctx context.Context, table string) (comment string, ours bool, err error) {
-	rows, err := cv.db.query(ctx, "SELECT comment"+fromTables(table+currentSuffix))
+	rows, err := cv.db.describe(ctx, systemTables, "comment", table+currentSuffix)
 	if len(rows) == 0 {
 		return "", true, err
 	}

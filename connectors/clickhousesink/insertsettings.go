@@ -11,9 +11,18 @@ import (
 // asyncInserts is the first version that can answer an insert before it has stored the rows.
 const asyncInserts = 2111
 
+// querySettings returns a copy of the settings of all statements.
+func (c *client) querySettings() url.Values {
+	settings := maps.Clone(c.settings)
+	if c.lifted.Load() {
+		settings.Set(partitionsMax, "0")
+	}
+	return settings
+}
+
 // insertSettings returns the settings with which an answered insert is stored (I2).
 func (c *client) insertSettings() url.Values {
-	settings := maps.Clone(c.settings)
+	settings := c.querySettings()
 	if c.version >= asyncInserts {
 		settings.Set("async_insert", "0")
 	}

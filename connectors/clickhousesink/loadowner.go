@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/gob"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
@@ -96,7 +95,7 @@ func (lo *loadOwner) takeBlock(
 
 func (lo *loadOwner) forwardBlock(ctx context.Context, tp connectors.TopicPartition, block int32) (bool, error) {
 	c := lo.load.client
-	params := maps.Clone(c.settings)
+	params := c.querySettings()
 	params.Set("enable_http_compression", "0") // gzip would take much of the saved time
 	data, err := c.send(ctx, params, fmt.Appendf(nil, "SELECT data FROM %s WHERE epoch=%d AND block=%d AND offer=%d "+
 		"LIMIT 1 FORMAT RawBLOB", lo.load.table, lo.tc.Epoch, block, noOffer))

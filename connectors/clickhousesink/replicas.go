@@ -109,13 +109,18 @@ func (db *session) readFrom(ctx context.Context, q string) (rows [][]string, hos
 
 // engine is that of a table; empty: there is none.
 func (db *session) engine(ctx context.Context, table string) (string, error) {
-	if e, ok := db.engines[table]; ok {
+	db.mu.Lock()
+	e, ok := db.engines[table]
+	db.mu.Unlock()
+	if ok {
 		return e, nil
 	}
-	rows, err := db.query(ctx, "SELECT engine"+fromTables(table))
+	rows, err := db.describe(ctx, systemTables, "engine", table)
 	if err != nil || len(rows) == 0 {
 		return "", err
 	}
+	db.mu.Lock()
+	defer db.mu.Unlock()
 	if db.engines == nil {
 		db.engines = map[string]string{}
 	}

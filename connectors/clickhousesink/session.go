@@ -6,6 +6,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -19,6 +21,12 @@ type session struct {
 	cfg *taskConfig
 
 	server
+	// forecast is nil outside a Put of several tables.
+	forecast *forecast
+	// liftedPartitions means that anyPartitions has succeeded.
+	liftedPartitions atomic.Bool
+
+	mu sync.Mutex // guards: engines, and orders the calls of anyPartitions, for the lanes of a flush
 	// engines caches the engine of each table.
 	engines map[string]string
 	// databaseEngine is empty until it was read.
@@ -88,13 +96,25 @@ func (db *session) insertFrom(
 		}
 		q += " insert_deduplication_token=" + literal(rand.Text())
 	}
-	if err = db.run(ctx, q); tooManyPartitions(err) && db.anyPartitions() {
+	wasLifted := db.liftedPartitions.Load()
+	if err = db.run(ctx, q); tooManyPartitions(err) && !wasLifted && db.liftPartitions() {
 		err = db.run(ctx, q)
 	}
 	if guard != "" && hasCode(err, thrown) {
 		return errBehind(src.name)
 	}
 	return err
+}
+
+// liftPartitions reports whether inserts may now go into any number of partitions. Unlike
+// anyPartitions, it also does so if another lane has just lifted the bound.
+func (db *session) liftPartitions() bool {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	if db.anyPartitions() {
+		db.liftedPartitions.Store(true)
+	}
+	return db.liftedPartitions.Load()
 }
 
 func (db *session) hasRows(ctx context.Context, table string) (bool, error) {

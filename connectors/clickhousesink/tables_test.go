@@ -28,10 +28,7 @@ func TestTableCases(t *testing.T) {
 				}
 				return k.sink(t, tc, more...)
 			},
-			Column: func(t testing.TB, table, column string) []string {
-				return k.rows(t, "SELECT ifNull(toString("+quote(column)+"), 'NULL') FROM "+quote(table)+
-					" FINAL WHERE NOT _deleted")
-			},
+			Column: k.column,
 			Drop: func(t testing.TB, table, column string) {
 				if column == "" {
 					k.rows(t, "DROP TABLE "+quote(table))
@@ -110,4 +107,10 @@ func TestNamesInUse(t *testing.T) {
 			t.Errorf("table %s: got %v, want an error that names %s", src.Name, err, want)
 		}
 	}
+}
+
+// column is connectortest.Tables.Column.
+func (k kitchen) column(t testing.TB, table, column string) []string {
+	return k.rows(t, "SELECT ifNull(toString("+quote(column)+"), 'NULL') FROM "+quote(table)+
+		" FINAL WHERE NOT _deleted")
 }

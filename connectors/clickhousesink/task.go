@@ -11,7 +11,7 @@ import (
 )
 
 // task passes the worker's calls to the parts that assemble connects. The worker makes one call at
-// a time, so neither the task nor a part has a lock.
+// a time, and only a flush has several goroutines (lanes.go).
 type task struct {
 	tc         connectors.TaskContext
 	cfg        *taskConfig
@@ -100,6 +100,7 @@ func (t *task) FollowTable(
 
 // Put implements connectors.SinkTask.
 func (t *task) Put(ctx context.Context, records []record.Record) error {
+	defer func() { t.db.forecast = nil }()
 	records, err := t.follower.Admit(ctx, records)
 	if err != nil {
 		return err

@@ -37,12 +37,13 @@ type batchWriter struct {
 	trying bool
 	// block is the memory of the last insert, for the next.
 	block []byte
+	limit laneLimit
 }
 
 // refused are the server's exceptions about values.
 var refused = []int{6, 26, 27, 38, 41, 69, 70, 72, 117, 128, 131, 321, 376, 395, 407, 469, 675, 676, 691}
 
-// flush runs an INSERT for each table, and empties the batch. Rows that come again after a failure
+// flush runs an INSERT for each table (lanes.go), and empties the batch. Rows that come again after a failure
 // change nothing (versions.go).
 func (bw *batchWriter) flush(ctx context.Context) (err error) {
 	defer bw.batch.reset() // what fails is put again
@@ -63,52 +64,20 @@ func (bw *batchWriter) flush(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, name := range bw.batch.order {
-		if bw.stops && len(guilty) > 0 {
-			break
+	if len(guilty) > 0 {
+		return bw.confirm(ctx, guilty)
+	}
+	if slices.ContainsFunc(bw.batch.order, func(name string) bool { return bw.batch.pending[name].t.version >= 0 }) {
+		if err := bw.versions.base(ctx); err != nil {
+			return err
 		}
-		p := bw.batch.pending[name]
-		if p.t.version >= 0 {
-			if err := bw.versions.base(ctx); err != nil {
-				return err
-			}
+	}
+	for _, result := range bw.writeTables(ctx) {
+		if result.err != nil {
+			bw.forgetChanged(result.err)
+			return result.err
 		}
-		partition, first := p.rows[0].from.tp, p.rows[0].offset
-		whole, partial := p.rows, []row(nil)
-		if slices.ContainsFunc(p.rows, func(r row) bool { return r.partial }) {
-			whole = nil
-			for _, r := range p.rows {
-				if r.partial {
-					partial = append(partial, r)
-				} else {
-					whole = append(whole, r)
-				}
-			}
-		}
-		write := bw.write
-		if bw.cfg.following.Shape != tables.Mirror {
-			write = bw.writeShaped
-		}
-		found, err := write(ctx, p.t, whole)
-		if err == nil && len(partial) > 0 { // they build on the others
-			var more []error
-			more, err = bw.writePartial(ctx, p.t, partial)
-			found = append(found, more...)
-		}
-		if err != nil {
-			if hasCode(err, 16, 60) {
-				bw.catalog.forgetTable(name) // somebody has changed the table; the next put looks at it again
-				return connectors.Retriable(err)
-			}
-			if hasCode(err, accessDenied) {
-				err = tables.OfTable(name, err)
-			} else if hasCode(err, unknownIdentifier) {
-				err = tables.OfTable(name, connectors.WithCode(fmt.Errorf("a materialized view of table %s reads a column that "+
-					"was renamed or dropped: change the view's query: %w", name, err), connectors.CodeViewDetached, ""))
-			}
-			return tables.Blocks(partition, first, err)
-		}
-		guilty = append(guilty, found...)
+		guilty = append(guilty, result.guilty...)
 	}
 	if len(guilty) > 0 {
 		return bw.confirm(ctx, guilty)
@@ -116,6 +85,59 @@ func (bw *batchWriter) flush(ctx context.Context) (err error) {
 	bw.counts.Report(bw.tc)
 	bw.notices.check(ctx)
 	return nil
+}
+
+// changedTableError means that somebody has changed or dropped a table.
+type changedTableError struct {
+	error
+	table string
+}
+
+func (e changedTableError) Unwrap() error { return e.error }
+
+// forgetChanged makes the next put look at a table again if an error shows that it has changed.
+func (bw *batchWriter) forgetChanged(err error) {
+	if changed, ok := errors.AsType[changedTableError](err); ok {
+		bw.catalog.forgetTable(changed.table)
+	}
+}
+
+// writeTable writes the rows of one table. It changes nothing that belongs to another table or lane.
+func (bw *batchWriter) writeTable(ctx context.Context, p *pending) (guilty []error, err error) {
+	name, partition, first := p.t.name, p.rows[0].from.tp, p.rows[0].offset
+	whole, partial := p.rows, []row(nil)
+	if slices.ContainsFunc(p.rows, func(r row) bool { return r.partial }) {
+		whole = nil
+		for _, r := range p.rows {
+			if r.partial {
+				partial = append(partial, r)
+			} else {
+				whole = append(whole, r)
+			}
+		}
+	}
+	write := bw.write
+	if bw.cfg.following.Shape != tables.Mirror {
+		write = bw.writeShaped
+	}
+	guilty, err = write(ctx, p.t, whole)
+	if err == nil && len(partial) > 0 { // they build on the others
+		var more []error
+		more, err = bw.writePartial(ctx, p.t, partial)
+		guilty = append(guilty, more...)
+	}
+	switch {
+	case err == nil:
+		return guilty, nil
+	case hasCode(err, 16, 60):
+		return nil, connectors.Retriable(changedTableError{err, name})
+	case hasCode(err, accessDenied):
+		err = tables.OfTable(name, err)
+	case hasCode(err, unknownIdentifier):
+		err = tables.OfTable(name, connectors.WithCode(fmt.Errorf("a materialized view of table %s reads a column that "+
+			"was renamed or dropped: change the view's query: %w", name, err), connectors.CodeViewDetached, ""))
+	}
+	return nil, tables.Blocks(partition, first, err)
 }
 
 // try looks for values that can't be written before any table has rows of the batch, where that
@@ -213,6 +235,7 @@ func (bw *batchWriter) insert(ctx context.Context, tgt *target, has string, rows
 	if len(guilty) > 0 || bw.trying {
 		return guilty, nil
 	}
+	wasLifted := bw.db.liftedPartitions.Load()
 	bw.block = appendBlock(bw.block[:0], names, columns, len(rows))
 	if err = bw.db.insert(ctx, insertSQL(tgt.name, names), bw.encoder.token(tgt.name, rows), bw.block); err != nil {
 		bw.block = nil // a request that was given up may still read it
@@ -227,7 +250,7 @@ func (bw *batchWriter) insert(ctx context.Context, tgt *target, has string, rows
 		}
 		return nil, nil
 	case tooManyPartitions(err):
-		if bw.db.anyPartitions() {
+		if !wasLifted && bw.db.liftPartitions() {
 			return bw.insert(ctx, tgt, has, rows)
 		}
 		return nil, fmt.Errorf(
