@@ -124,16 +124,25 @@ func (m *mirror) describe(ctx context.Context, name string) (collectionInfo, err
 		return collectionInfo{}, explain(err)
 	case list[0].Type != "collection":
 		return collectionInfo{}, unsuitable("its type is " + list[0].Type)
-	case list[0].UUID == nil:
-		return collectionInfo{exists: true}, nil
 	}
-	capped, _ := list[0].Options.Lookup("capped").BooleanOK()
-	return collectionInfo{exists: true, capped: capped, uuid: list[0].UUID.Data}, nil
+	return infoOf(list[0]), nil
+}
+
+func infoOf(c mongo.CollectionSpecification) collectionInfo {
+	if c.UUID == nil {
+		return collectionInfo{exists: true}
+	}
+	capped, _ := c.Options.Lookup("capped").BooleanOK()
+	return collectionInfo{exists: true, capped: capped, uuid: c.UUID.Data}
 }
 
 // readLayout returns the layout of a collection, or nil if it has none or does not exist.
 func (m *mirror) readLayout(ctx context.Context, name string) (*layout, collectionInfo, error) {
 	delete(m.layouts, name) // the caller may change the collection
+	if known, ok := m.ahead[name]; ok {
+		delete(m.ahead, name)
+		return known.layout, known.info, nil
+	}
 	info, err := m.describe(ctx, name)
 	if err != nil || !info.exists {
 		return nil, info, err

@@ -82,9 +82,8 @@ var longNumber = regexp.MustCompile(`\b\d{18,19}\b`)
 
 // refusedNumber reports whether the server has rejected a write's number, and the highest number that it names.
 func refusedNumber(err error) (highest int64, tooOld bool) {
-	const transactionTooOld = 225
 	var refusal mongo.ServerError
-	if !errors.As(err, &refusal) || !refusal.HasErrorCode(transactionTooOld) {
+	if !errors.As(err, &refusal) || !refusal.HasErrorCode(codeTransactionTooOld) {
 		return 0, false
 	}
 	for _, digits := range longNumber.FindAllString(refusal.Error(), -1) {

@@ -27,6 +27,8 @@ type mirror struct {
 	owners   *tables.Owners
 	// layouts has the layouts of the collections that have got rows since they last changed.
 	layouts map[string]*layout
+	// ahead has the layouts that ExpectTables has read. Each serves one readLayout of the same Put.
+	ahead map[string]storedLayout
 	// definition is that of the event that is being applied, or nil.
 	definition *connectors.TableDefinition
 	connector  string
@@ -63,7 +65,7 @@ func (m *mirror) Open(ctx context.Context, tc connectors.TaskContext) error {
 // Flush implements connectors.SinkTask.
 func (m *mirror) Flush(ctx context.Context) error {
 	if m.waiting.enabled {
-		return m.flush(ctx, m.waiting.write)
+		return m.flush(ctx, m.waiting.direct(m.order), m.waiting.write)
 	}
 	return m.task.Flush(ctx)
 }
@@ -95,6 +97,7 @@ func (m *mirror) FollowTable(
 
 // Put implements connectors.SinkTask.
 func (m *mirror) Put(ctx context.Context, records []record.Record) error {
+	defer func() { m.ahead = nil }()
 	records, err := m.follower.Admit(ctx, records)
 	if err != nil {
 		return err

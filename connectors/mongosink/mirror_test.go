@@ -48,25 +48,7 @@ func TestTableCases(t *testing.T) {
 			noError(t, m.Open(t.Context(), tc))
 			return m
 		},
-		Column: func(t testing.TB, table, column string) (values []string) { // the server prints the values
-			asText := bson.D{{Key: "$toString", Value: "$" + column}}
-			cursor, err := db.Collection(table).Aggregate(t.Context(), mongo.Pipeline{
-				{{Key: "$project", Value: bson.D{{Key: "text", Value: asText}, {Key: "raw", Value: "$" + column}}}},
-			})
-			noError(t, err)
-			var docs []struct {
-				Text *string
-				Raw  any
-			}
-			noError(t, cursor.All(t.Context(), &docs))
-			for _, d := range docs {
-				if f, ok := d.Raw.(float64); ok { // $toString rounds it
-					d.Text = new(fmt.Sprint(f))
-				}
-				values = append(values, *cmp.Or(d.Text, new("NULL")))
-			}
-			return values
-		},
+		Column: columnIn(db),
 		Columns: func(t testing.TB, table string) (names []string) {
 			for _, stored := range readAll(t, db, catalogName) {
 				if stored.Lookup("_id").Type != bson.TypeString { // the record of an owner
@@ -319,3 +301,26 @@ func FuzzJSON(f *testing.F) {
 
 // tooManyDigits matches the numbers that may become text.
 var tooManyDigits = regexp.MustCompile(`[0-9.]{35}|[eE][-+]?[0-9]{4}`)
+
+// columnIn returns connectortest.Tables.Column.
+func columnIn(db *mongo.Database) func(t testing.TB, table, column string) []string {
+	return func(t testing.TB, table, column string) (values []string) { // the server prints the values
+		asText := bson.D{{Key: "$toString", Value: "$" + column}}
+		cursor, err := db.Collection(table).Aggregate(t.Context(), mongo.Pipeline{
+			{{Key: "$project", Value: bson.D{{Key: "text", Value: asText}, {Key: "raw", Value: "$" + column}}}},
+		})
+		noError(t, err)
+		var docs []struct {
+			Text *string
+			Raw  any
+		}
+		noError(t, cursor.All(t.Context(), &docs))
+		for _, d := range docs {
+			if f, ok := d.Raw.(float64); ok { // $toString rounds it
+				d.Text = new(fmt.Sprint(f))
+			}
+			values = append(values, *cmp.Or(d.Text, new("NULL")))
+		}
+		return values
+	}
+}

@@ -5,6 +5,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/internal/pipeline/guard"
@@ -39,7 +40,7 @@ func (m *mirror) ListOwners(ctx context.Context, pipeline string) (map[string]gu
 
 func (m *mirror) findOwners(ctx context.Context, filter bson.D) (map[string]guard.Owner, error) {
 	var found []storedOwner
-	cursor, err := m.db.Collection(catalogName).Find(ctx, filter)
+	cursor, err := m.db.Collection(catalogName).Find(ctx, filter, options.Find().SetBatchSize(namesPerAnswer))
 	if err == nil {
 		err = cursor.All(ctx, &found)
 	}

@@ -19,6 +19,7 @@ const (
 	codeNamespaceNotFound = 26
 	codeImmutableField    = 66
 	codeInvalidDocument   = 121
+	codeTransactionTooOld = 225
 	codeDuplicateKey      = 11000
 )
 

@@ -37,6 +37,8 @@ type task struct {
 	own map[target]bool
 	// bypass means that writes skip the validators.
 	bypass bool
+	// writesApart means that the server has refused a request for several collections.
+	writesApart bool
 }
 
 var _ connectors.SinkTask = (*task)(nil)
@@ -276,7 +278,7 @@ func partial(doc bson.D, header []byte) (bson.D, error) {
 }
 
 // Flush implements connectors.SinkTask.
-func (t *task) Flush(ctx context.Context) error { return t.flush(ctx, t.writeInOrder) }
+func (t *task) Flush(ctx context.Context) error { return t.flush(ctx, t.order, t.writeInOrder) }
 
 // writeInOrder writes the last change of each document, or else all changes.
 func (t *task) writeInOrder(ctx context.Context, tgt target, writes []write) (guilty []error, err error) {
@@ -289,10 +291,20 @@ func (t *task) writeInOrder(ctx context.Context, tgt target, writes []write) (gu
 	return guilty, err
 }
 
-func (t *task) flush(ctx context.Context, writeTo func(context.Context, target, []write) ([]error, error)) error {
+// flush tries to write the direct collections together. writeTo gets the others, and those that fail.
+func (t *task) flush(
+	ctx context.Context, direct []target, writeTo func(context.Context, target, []write) ([]error, error),
+) error {
 	defer t.reset() // what fails is put again
+	written, err := t.writeTogether(ctx, direct)
+	if err != nil {
+		return fmt.Errorf("cannot write to %d collections: %w", len(direct), err)
+	}
 	var guilty []error
 	for _, tgt := range t.order {
+		if written[tgt] {
+			continue
+		}
 		found, err := writeTo(ctx, tgt, t.pending[tgt].writes)
 		if err != nil {
 			return fmt.Errorf("cannot write to %s.%s: %w", tgt.db, tgt.coll, err)

@@ -51,8 +51,7 @@ func (w *waiting) queueOf(ctx context.Context, name string) (*queue, error) {
 		if err != nil {
 			return nil, err
 		}
-		q = &queue{task: &w.m.task, mirror: w.m.db.Collection(name), side: w.m.db.Collection(sideOf(name))}
-		q.capped = info.capped && w.m.designer.enabled
+		q = w.newQueue(name, info)
 	}
 	if err := q.probe(ctx); err != nil {
 		return nil, err
@@ -62,6 +61,22 @@ func (w *waiting) queueOf(ctx context.Context, name string) (*queue, error) {
 		w.active[name] = q
 	}
 	return q, nil
+}
+
+func (w *waiting) newQueue(name string, info collectionInfo) *queue {
+	return &queue{
+		task: &w.m.task, mirror: w.m.db.Collection(name), side: w.m.db.Collection(sideOf(name)),
+		capped: info.capped && w.m.designer.enabled,
+	}
+}
+
+// direct returns the collections whose writes are known to need no queue. With several tasks, that
+// takes a look at each.
+func (w *waiting) direct(all []target) []target {
+	return slices.DeleteFunc(slices.Clone(all), func(to target) bool {
+		q := w.queues[to.coll]
+		return w.m.tc.Tasks > 1 || q == nil || q.used || q.capped
+	})
 }
 
 // write writes a batch to a mirror. It returns blame for the refused records that cannot wait.
