@@ -136,6 +136,15 @@ func (c *collections) indexOf(ctx context.Context, name string) (*plainIndex, er
 	if x := c.indexes[name]; x != nil {
 		return x, nil
 	}
+	x, err := c.load(ctx, name)
+	if err == nil {
+		c.indexes[name] = x
+	}
+	return x, err
+}
+
+// load is indexOf without the cache. It is safe for concurrent use.
+func (c *collections) load(ctx context.Context, name string) (*plainIndex, error) {
 	x := &plainIndex{tried: map[string]bool{}}
 	if err := c.read(ctx, name, x); err != nil {
 		return nil, err
@@ -145,7 +154,6 @@ func (c *collections) indexOf(ctx context.Context, name string) (*plainIndex, er
 			x.columns = append(x.columns, column)
 		}
 	}
-	c.indexes[name] = x
 	return x, nil
 }
 

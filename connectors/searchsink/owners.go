@@ -69,10 +69,22 @@ func decodeOwners(hits []ownerHit) (map[string]guard.Owner, error) {
 // ReadOwners implements follow.Ledger.
 func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
 	hits := make([]ownerHit, len(names))
-	for i, name := range names {
-		if err := unlessNotFound(t.request(ctx, http.MethodGet, t.ownerPath(name), nil, &hits[i])); err != nil {
+	if len(names) == 1 { // its error then names no other table
+		if err := unlessNotFound(t.request(ctx, http.MethodGet, t.ownerPath(names[0]), nil, &hits[0])); err != nil {
 			return nil, err
 		}
+		return decodeOwners(hits)
+	}
+	places := make([]place, len(names))
+	for i, name := range names {
+		places[i] = place{t.v.String(keyVersions), ownerTerm(name)}
+	}
+	docs, err := t.get(ctx, places, true)
+	if err != nil {
+		return nil, err
+	}
+	for i, d := range docs {
+		hits[i].Source.Record = textOf(d.Source["owner_record"])
 	}
 	return decodeOwners(hits)
 }

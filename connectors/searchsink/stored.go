@@ -97,16 +97,17 @@ func (t *task) indexesOf(ctx context.Context, alias string) ([]string, error) {
 // copies reads each write's document from all indexes of its alias, except the index that has taken the write. It calls
 // found for the documents that exist.
 func (t *task) copies(ctx context.Context, writes []*write, source bool, found func(*write, stored)) error {
-	indexes := map[string][]string{}
+	var aliases []string
+	for _, w := range writes {
+		aliases = append(aliases, w.index)
+	}
+	indexes, err := readEach(ctx, aliases, t.indexesOf)
+	if err != nil {
+		return err
+	}
 	var places []place
 	var of []*write
 	for _, w := range writes {
-		if _, known := indexes[w.index]; !known {
-			var err error
-			if indexes[w.index], err = t.indexesOf(ctx, w.index); err != nil {
-				return err
-			}
-		}
 		for _, index := range indexes[w.index] {
 			if index != w.takenBy {
 				places, of = append(places, place{index, w.id}), append(of, w)
@@ -163,7 +164,16 @@ func (t *task) complete(ctx context.Context, writes []*write) (guilty []error, e
 	if err != nil {
 		return nil, err
 	}
-	mappings := map[string]*mapping{}
+	var indexes []string
+	for _, d := range newest {
+		if d.Found {
+			indexes = append(indexes, d.Index)
+		}
+	}
+	mappings, err := readEach(ctx, indexes, t.mappingOf)
+	if err != nil {
+		return nil, err
+	}
 	for _, w := range lacking {
 		d := newest[w]
 		if !d.Found && w.doc.deleted {
@@ -174,11 +184,6 @@ func (t *task) complete(ctx context.Context, writes []*write) (guilty []error, e
 				"to create it: load the table again", w.index)
 			guilty = append(guilty, &connectors.RecordError{Index: w.record, Err: err})
 			continue
-		}
-		if mappings[d.Index] == nil {
-			if mappings[d.Index], err = t.mappingOf(ctx, d.Index); err != nil {
-				return nil, err
-			}
 		}
 		if err := mappings[d.Index].check(w.doc.lacks, d); err != nil {
 			return nil, t.blocks(w, tables.Errorf(w.index, "cannot update a document of index %s: %w", d.Index, err))

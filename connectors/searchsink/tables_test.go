@@ -37,19 +37,7 @@ func TestTableCases(t *testing.T) {
 			}
 			return k
 		},
-		Column: func(t testing.TB, table, column string) (values []string) {
-			for _, source := range s.Documents(t, prefix+table) {
-				var doc map[string]json.RawMessage
-				if err := json.Unmarshal(source, &doc); err != nil {
-					t.Fatal(err)
-				}
-				if string(doc[column]) == "null" {
-					delete(doc, column)
-				}
-				values = append(values, cmp.Or(strings.Trim(string(doc[column]), `"`), "NULL"))
-			}
-			return values
-		},
+		Column: columnIn(s, prefix),
 		Columns: func(t testing.TB, table string) []string {
 			found, err := open(t, s, prefix).Inspect(t.Context(), prefix+table)
 			if err != nil {
@@ -169,4 +157,38 @@ func TestDeletedIndex(t *testing.T) {
 	if finding := event(connectors.TableDescribed, ""); finding != nil || len(found) > 0 {
 		t.Errorf("after the reload: %+v, %+v", finding, found)
 	}
+}
+
+// columnIn returns connectortest.Tables.Column.
+func columnIn(s testkit.SearchServer, prefix string) func(t testing.TB, table, column string) []string {
+	return func(t testing.TB, table, column string) (values []string) {
+		for _, source := range s.Documents(t, prefix+table) {
+			var doc map[string]json.RawMessage
+			if err := json.Unmarshal(source, &doc); err != nil {
+				t.Fatal(err)
+			}
+			if string(doc[column]) == "null" {
+				delete(doc, column)
+			}
+			values = append(values, cmp.Or(strings.Trim(string(doc[column]), `"`), "NULL"))
+		}
+		return values
+	}
+}
+
+func TestRoundTrips(t *testing.T) {
+	s := testkit.Search(t, "opensearch")
+	prefix := s.Prefix(t)
+	connectortest.RoundTrips{
+		Server: s.Addr(), Column: columnIn(s, prefix), Tables: 32,
+		RequestsPerTable: 1, // the mapping for the partial row
+		Open: func(t testing.TB, tc connectors.TaskContext, addr string) connectors.SinkTask {
+			k := &task{}
+			tc.Config[keyURL], tc.Config[keyIndex], tc.Config[keyVersions] = "http://"+addr, prefix+"${table}", prefix+"versions"
+			if err := k.Open(t.Context(), tc); err != nil {
+				t.Fatal(err)
+			}
+			return k
+		},
+	}.Run(t)
 }
