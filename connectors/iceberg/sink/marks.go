@@ -24,20 +24,8 @@ func (t *task) markOf(tbl *lake.Table) int64 {
 
 // ReadTableMarks implements follow.TableMarker. It asks the catalog, also for open tables.
 func (t *task) ReadTableMarks(ctx context.Context, names []string) (map[string]int64, error) {
-	marks := map[string]int64{}
-	for _, name := range names {
-		tbl, err := lake.Open(ctx, t.cat, strings.Split(name, "."), lake.Options{Connector: t.tc.Connector})
-		if lake.IsMissing(err) {
-			continue
-		} else if err != nil {
-			return nil, renewLogin(err)
-		}
-		marks[name] = t.markOf(tbl)
-		if tbl.Close(); t.tc.Moved != nil {
-			t.tc.Moved()
-		}
-	}
-	return marks, nil
+	marks, err := readStored(ctx, t, names, func(_ string, tbl *lake.Table) (int64, error) { return t.markOf(tbl), nil })
+	return marks, renewLogin(err)
 }
 
 // noteMarks notes the marks of tables after their commits.

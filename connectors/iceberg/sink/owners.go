@@ -5,13 +5,20 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/connectors/iceberg/lake"
 	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
-var _ follow.Ledger = (*task)(nil)
+var (
+	_ follow.Ledger     = (*task)(nil)
+	_ follow.Forecaster = (*task)(nil)
+)
 
 // ownerProperty has the record of a table's owner as JSON.
 const ownerProperty = "millrace.owner"
@@ -32,24 +39,51 @@ func (t *task) withStored(ctx context.Context, name string, f func(*lake.Table) 
 	return f(tbl)
 }
 
+// readStored calls read concurrently for those tables that exist, and returns the results by name.
+func readStored[T any](
+	ctx context.Context, t *task, names []string, read func(name string, tbl *lake.Table) (T, error),
+) (map[string]T, error) {
+	var mu sync.Mutex // guards: results, and orders the calls of read
+	results := map[string]T{}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(requestsAtOnce)
+	for _, name := range names {
+		g.Go(func() error {
+			return t.withStored(ctx, name, func(tbl *lake.Table) (err error) {
+				mu.Lock()
+				defer mu.Unlock()
+				results[name], err = read(name, tbl)
+				return err
+			})
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	return results, nil
+}
+
 // ReadOwners implements follow.Ledger.
 func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
-	owners := map[string]guard.Owner{}
-	for _, name := range names {
-		err := t.withStored(ctx, name, func(tbl *lake.Table) error {
-			var o guard.Owner
-			if text := tbl.Properties()[ownerProperty]; text != "" && json.Unmarshal([]byte(text), &o) != nil {
-				return fmt.Errorf("the property %s of table %s is damaged; remove it", ownerProperty, name)
-			}
-			owners[name] = o
-			return nil
-		})
-		if err != nil {
-			return nil, err
+	return readStored(ctx, t, names, func(name string, tbl *lake.Table) (o guard.Owner, _ error) {
+		if text := tbl.Properties()[ownerProperty]; text != "" && json.Unmarshal([]byte(text), &o) != nil {
+			return o, fmt.Errorf("the property %s of table %s is damaged; remove it", ownerProperty, name)
 		}
-	}
-	return owners, nil
+		return o, nil
+	})
 }
+
+// TableOf implements follow.Forecaster.
+func (t *task) TableOf(r *record.Record) string {
+	c, _ := t.events.Read(r) // readOne reports the error
+	if c == nil {
+		return ""
+	}
+	return t.namer.Name(c.Table, r.Topic)
+}
+
+// ExpectTables implements follow.Forecaster. A table stays open after its first row.
+func (*task) ExpectTables(context.Context, []string) error { return nil }
 
 // WriteOwners implements follow.Ledger.
 func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {

@@ -50,31 +50,7 @@ func testTableCases(t *testing.T, format string, props map[string]string) {
 			}
 			return k
 		},
-		Column: func(t testing.TB, name, column string) (values []string) {
-			tbl, err := reader.cat.LoadTable(t.Context(), table.Identifier{"lake", name})
-			if err != nil {
-				t.Fatal(err)
-			}
-			_, batches, err := tbl.Scan().ToArrowRecords(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			for b, err := range batches {
-				if err != nil {
-					t.Fatal(err)
-				}
-				array := b.Column(b.Schema().FieldIndices(column)[0])
-				for i := range array.Len() {
-					if array.IsNull(i) {
-						values = append(values, "NULL")
-					} else {
-						values = append(values, array.ValueStr(i))
-					}
-				}
-				b.Release()
-			}
-			return values
-		},
+		Column: columnIn(reader),
 		Columns: func(t testing.TB, name string) []string {
 			found, err := reader.Inspect(t.Context(), "lake."+name)
 			if err != nil {
@@ -93,6 +69,58 @@ func testTableCases(t *testing.T, format string, props map[string]string) {
 		},
 		Crashes: true,
 		Skip:    map[string]string{"missing_key": "the sink appends the rows of a table without a key"},
+	}.Run(t)
+}
+
+// columnIn returns connectortest.Tables.Column.
+func columnIn(reader *task) func(t testing.TB, name, column string) []string {
+	return func(t testing.TB, name, column string) (values []string) {
+		tbl, err := reader.cat.LoadTable(t.Context(), table.Identifier{"lake", name})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, batches, err := tbl.Scan().ToArrowRecords(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for b, err := range batches {
+			if err != nil {
+				t.Fatal(err)
+			}
+			array := b.Column(b.Schema().FieldIndices(column)[0])
+			for i := range array.Len() {
+				if array.IsNull(i) {
+					values = append(values, "NULL")
+				} else {
+					values = append(values, array.ValueStr(i))
+				}
+			}
+			b.Release()
+		}
+		return values
+	}
+}
+
+func TestRoundTrips(t *testing.T) {
+	catalog := icetest.NewREST(t).URL
+	config := map[string]string{TableFormat: "lake.${table}", catalogPrefix + "uri": catalog}
+	reader, err := reader(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	connectortest.RoundTrips{
+		Server: strings.TrimPrefix(catalog, "http://"), Column: columnIn(reader), Tables: 32,
+		RequestsPerTable: 3, WarmOnly: true, WholeRows: true,
+		Open: func(t testing.TB, tc connectors.TaskContext, addr string) connectors.SinkTask {
+			maps.Copy(tc.Config, config)
+			tc.Config[catalogPrefix+"uri"] = "http://" + addr
+			k := &task{}
+			if err := k.Open(t.Context(), tc); err != nil {
+				t.Fatal(err)
+			}
+			return k
+		},
 	}.Run(t)
 }
 

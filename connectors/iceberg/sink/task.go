@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -420,7 +421,7 @@ func (t *task) Flush(ctx context.Context) error {
 		return failure(t.tidy(ctx))
 	}
 	began := time.Now()
-	if err := each(due, func(tgt *target) error { return tgt.commit(ctx) }); err != nil {
+	if err := each(due, commitsAtOnce(due), func(tgt *target) error { return tgt.commit(ctx) }); err != nil {
 		return renewLogin(failure(err))
 	}
 	if err := t.noteMarks(ctx, due); err != nil {
@@ -441,18 +442,34 @@ const shortestCompaction = 2 * time.Second
 func (t *task) maintain(ctx context.Context, tables []*target) error {
 	began := time.Now()
 	if began.Before(t.rested) {
-		return each(tables, func(tgt *target) error { return tgt.maintain(ctx, t, began) })
+		return each(tables, writersAtOnce, func(tgt *target) error { return tgt.maintain(ctx, t, began) })
 	}
 	until := began.Add(max(t.interval/2, shortestCompaction))
-	err := each(tables, func(tgt *target) error { return tgt.maintain(ctx, t, until) })
+	err := each(tables, writersAtOnce, func(tgt *target) error { return tgt.maintain(ctx, t, until) })
 	t.rested = time.Now().Add(2 * time.Since(began))
 	return err
 }
 
-// each calls f for the tables, four at a time.
-func each(tables []*target, f func(*target) error) error {
+const (
+	// A catalog needs requests for each table. requestsAtOnce bounds the tables that mostly wait for
+	// it, and writersAtOnce those that also need much memory and processor time.
+	requestsAtOnce = 16
+	writersAtOnce  = 4
+	// smallCommitBytes is the size of the changes up to which a commit mostly waits.
+	smallCommitBytes = 1 << 20
+)
+
+func commitsAtOnce(due []*target) int {
+	if slices.ContainsFunc(due, func(tgt *target) bool { return tgt.Held()+tgt.queue.bytes > smallCommitBytes }) {
+		return writersAtOnce
+	}
+	return requestsAtOnce
+}
+
+// each calls f for the tables, so many at a time.
+func each(tables []*target, atOnce int, f func(*target) error) error {
 	var g errgroup.Group
-	g.SetLimit(4)
+	g.SetLimit(atOnce)
 	for _, tgt := range tables {
 		g.Go(func() error { return f(tgt) })
 	}
