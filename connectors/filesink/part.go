@@ -11,6 +11,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -62,6 +63,8 @@ func parseState(b []byte) (state, error) {
 
 // part is one topic partition.
 type part struct {
+	naming sync.Mutex // guards: the final names of its files, during sealAll
+
 	t   *task
 	dir string // of its state
 	led ledger
@@ -246,9 +249,10 @@ func (p *part) ship(ctx context.Context, f *file, least int) error {
 		}
 		d, err := p.t.store.create(ctx, name)
 		if err != nil {
+			p.reserve(f, "")
 			return err
 		}
-		f.draft, f.final = d, name
+		f.draft = d
 	}
 	for f.out.Len() > 0 && f.out.Len() >= least {
 		b := f.out.Bytes()
@@ -267,14 +271,16 @@ func (p *part) ship(ctx context.Context, f *file, least int) error {
 	return nil
 }
 
-// free is a name for a file that no other has: one that was written before the offsets were altered stays, and rows of several tables that come of one message
+// free reserves a name for a file that no other has: one that was written before the offsets were altered stays, and rows of several tables that come of one message
 // have the same offset.
 func (p *part) free(ctx context.Context, f *file) (string, error) {
 	name := f.name + p.t.ending
 	for n := 1; ; n++ {
-		taken := slices.ContainsFunc(p.making(), func(o *file) bool { return o.final == name })
-		if !taken {
+		if p.reserve(f, name) {
 			there, err := p.t.store.exists(ctx, name)
+			if err != nil {
+				p.reserve(f, "")
+			}
 			if err != nil || !there {
 				return name, err
 			}
@@ -342,14 +348,13 @@ func (p *part) finish(ctx context.Context, due []*file) error {
 			}
 			f.closed = true
 		}
-		if err := p.ship(ctx, f, 0); err != nil {
-			return err
-		}
-		s, err := f.draft.seal(ctx)
-		if err != nil {
-			return err
-		}
-		next.Finish = append(next.Finish, s)
+	}
+	finished, err := p.sealAll(ctx, due)
+	if err != nil {
+		return err
+	}
+	next.Finish = append(next.Finish, finished...)
+	for _, f := range due {
 		next.Ahead[f.slot] = f.last + 1
 		f.counts = true
 	}
@@ -443,11 +448,8 @@ func (p *part) save(ctx context.Context, s state) error {
 
 // publish gives files that count their names.
 func (p *part) publish(ctx context.Context) error {
-	for len(p.rest) > 0 {
-		if err := p.removed(p.rest[0].Name, p.t.store.publish(ctx, p.rest[0])); err != nil {
-			return err
-		}
-		p.rest = p.rest[1:]
+	if err := p.publishRest(ctx); err != nil {
+		return err
 	}
 	return p.settle(ctx)
 }
