@@ -63,13 +63,17 @@ func isMissing(err error) bool {
 	return errorCode(err) == mysql.ER_NO_SUCH_TABLE || errorCode(err) == mysql.ER_BAD_DB_ERROR
 }
 
+func accessSQL(id tableID, columns string) string {
+	return "SELECT " + columns + " FROM " + id.quoted() + " LIMIT 0"
+}
+
 // access tries to read a table. SHOW GRANTS would need an evaluation of roles, wildcards and partial revokes.
 func (c *conn) access(ctx context.Context, id tableID) (access, error) {
 	for _, try := range []struct {
 		columns string
 		means   access
 	}{{"*", accessAll}, {"1", accessColumns}} {
-		_, err := c.query(ctx, "SELECT "+try.columns+" FROM "+id.quoted()+" LIMIT 0")
+		_, err := c.query(ctx, accessSQL(id, try.columns))
 		switch {
 		case err == nil:
 			return try.means, nil
@@ -120,7 +124,15 @@ func (k *checker) checkTables(
 		}
 	}
 	var granted []*tableCheck
-	for _, id := range slices.SortedFunc(maps.Keys(k.tables), compareTables) {
+	var statements []string
+	ids := slices.SortedFunc(maps.Keys(k.tables), compareTables)
+	for _, id := range ids {
+		if t := k.tables[id]; !t.current && shown[id] && !t.access.denied() {
+			statements = append(statements, accessSQL(id, "*"), showCreateSQL(id))
+		}
+	}
+	defer c.readAhead(ctx, statements)()
+	for _, id := range ids {
 		t := k.tables[id]
 		if !t.current || !shown[id] || t.access != accessAll {
 			if err := t.refresh(ctx, k.set, c, id); err != nil && errorCode(err) != mysql.ER_LOCK_WAIT_TIMEOUT {
@@ -156,7 +168,7 @@ func (t *tableCheck) refresh(ctx context.Context, s *settings, c *conn, id table
 	}
 	if a == accessAll {
 		// MariaDB hides information_schema.referential_constraints from a user who may only read.
-		row, err := c.one(ctx, "SHOW CREATE TABLE "+id.quoted())
+		row, err := c.one(ctx, showCreateSQL(id))
 		switch {
 		case isMissing(err):
 			a = accessMissing

@@ -31,6 +31,8 @@ type conn struct {
 	c *client.Conn
 	// hasOldSyntax means that the server lacks SHOW BINARY LOG STATUS.
 	hasOldSyntax bool
+	// ahead has the answers of readAhead, by their statements.
+	ahead map[string]answer
 }
 
 // sessionVariables has long network timeouts, because a load waits for Kafka in the middle of a result.
@@ -236,14 +238,24 @@ func wrapQuery(ctx context.Context, sql string, err error) error {
 
 // query returns all rows as text; NULL is "".
 func (c *conn) query(ctx context.Context, sql string) ([][]string, error) {
-	defer c.guard(ctx)()
-	r, err := c.c.Execute(sql)
+	a, isKnown := c.ahead[sql]
+	delete(c.ahead, sql)
+	if !isKnown {
+		defer c.guard(ctx)()
+		r, err := c.c.Execute(sql)
+		a = answerOf(ctx, sql, r, err)
+	}
+	return a.rows, a.err
+}
+
+// answerOf converts and closes the result of a statement.
+func answerOf(ctx context.Context, sql string, r *mysql.Result, err error) answer {
 	if err != nil {
-		return nil, wrapQuery(ctx, sql, err)
+		return answer{err: wrapQuery(ctx, sql, err)}
 	}
 	defer r.Close()
 	if !r.HasResultset() {
-		return nil, nil
+		return answer{}
 	}
 	out := make([][]string, r.RowNumber())
 	for i := range out {
@@ -251,12 +263,12 @@ func (c *conn) query(ctx context.Context, sql string) ([][]string, error) {
 		for j := range out[i] {
 			v, err := r.GetString(i, j)
 			if err != nil {
-				return nil, fmt.Errorf("cannot read %q: %w", sql, err)
+				return answer{err: fmt.Errorf("cannot read %q: %w", sql, err)}
 			}
 			out[i][j] = strings.Clone(v) // it points into a pooled buffer
 		}
 	}
-	return out, nil
+	return answer{rows: out}
 }
 
 // stream calls row for each row; its slice is valid during the call. An error of row comes back as it is: whether it passes is not the server's matter.

@@ -3,6 +3,7 @@ package mysqlcdc
 import (
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -67,18 +68,24 @@ func (c *conn) catalog(ctx context.Context, id tableID) (*catalogTable, error) {
 // the tables that it has not found, or not read consistently.
 func (c *conn) catalogsOf(ctx context.Context, db string, names []string) (map[tableID]*catalogTable, error) {
 	before, quoted := map[tableID]string{}, make([]string, len(names))
+	ids := make([]tableID, len(names))
 	for i, name := range names {
-		declared, err := c.showCreate(ctx, tableID{db, name})
+		ids[i], quoted[i] = tableID{db, name}, quoteText(name)
+	}
+	defer c.showCreateAhead(ctx, ids)()
+	for _, id := range ids {
+		declared, err := c.showCreate(ctx, id)
 		if err != nil {
 			return nil, err
 		}
-		before[tableID{db, name}], quoted[i] = declared, quoteText(name)
+		before[id] = declared
 	}
 	where := "table_schema=" + quoteText(db) + " AND table_name IN (" + strings.Join(quoted, ",") + ")"
 	tables, _, err := c.queryCatalogs(ctx, where, func(id tableID) bool { return before[id] != "" })
 	if err != nil {
 		return nil, err
 	}
+	defer c.showCreateAhead(ctx, slices.Collect(maps.Keys(tables)))()
 	for id, t := range tables {
 		t.declared, err = c.showCreate(ctx, id)
 		if err != nil {

@@ -198,7 +198,7 @@ func (c *snapshotConn) Preload(ctx context.Context, ids []tableID) error {
 // showCreate returns a table's declaration, or "" if the table is missing or hidden. A statement is in the binlog
 // before information_schema shows its effect, and SHOW CREATE TABLE waits for its end.
 func (c *conn) showCreate(ctx context.Context, id tableID) (string, error) {
-	row, err := c.one(ctx, "SHOW CREATE TABLE "+id.quoted())
+	row, err := c.one(ctx, showCreateSQL(id))
 	if len(row) > 1 {
 		return row[1], nil
 	}

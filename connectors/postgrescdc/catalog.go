@@ -187,19 +187,19 @@ func (t *catalogTable) logColumns(m *relationMsg) ([]record.Column, bool) {
 }
 
 const (
-	// preloadLag is the lag from which on the stream looks up many tables at once. They serve only a backlog.
-	preloadLag = time.Second
-	// preloadAfter single lookups precede that, and one more for every preloadShare tables, which cost about as much.
-	preloadAfter = 16
-	preloadShare = 64
-	preloadMax   = 20_000
+	// preloadTableCost is about the time that one more table adds to a lookup.
+	preloadTableCost = 50 * time.Microsecond
+	preloadMax       = 20_000
 )
 
 // preloaded are tables that the log has not shown yet. They serve the transactions that were visible at their lookup.
 type preloaded struct {
 	tables  map[uint32]*catalogTable
 	visible *visibility
-	misses  int
+	// last has the transactions that were visible at the last lookup, and took its duration. wasted sums
+	// up the lookups that a preload would have saved. They are long if the server is far away.
+	last         *visibility
+	took, wasted time.Duration
 	// c serves the lookups until the stream's next tick, because a login costs more than a lookup. It may be nil.
 	c *conn
 }
@@ -224,9 +224,12 @@ func (s *stream) lookup(ctx context.Context, m *relationMsg) (*catalogTable, []r
 		}
 	}
 	c, oids := p.c, []uint32{m.id}
-	behind := time.Since(time.UnixMicro(s.txn.timeUS)) > preloadLag
-	if p.misses++; behind && p.misses >= preloadAfter+len(s.known.byOID)/preloadShare {
-		p.misses = 0
+	if p.last != nil && p.last.sees([]uint32{s.txn.xid}) {
+		p.wasted += p.took
+	}
+	began := time.Now()
+	if p.wasted > time.Duration(min(len(s.known.byOID), preloadMax))*preloadTableCost {
+		p.wasted = 0
 		for oid := range s.known.byOID {
 			if s.shapes[oid] == nil && len(oids) < preloadMax {
 				oids = append(oids, oid)
@@ -244,7 +247,10 @@ func (s *stream) lookup(ctx context.Context, m *relationMsg) (*catalogTable, []r
 	cat = tables[m.id]
 	if delete(tables, m.id); len(oids) > 1 {
 		p.tables, p.visible = tables, visible
+	} else {
+		p.took = time.Since(began)
 	}
+	p.last = visible
 	if columns, ok := cat.logColumns(m); ok {
 		return cat, columns, nil
 	}
