@@ -3,6 +3,7 @@ package sqlsink
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -31,7 +32,17 @@ func (*task) OpenDatabase(ctx context.Context, at connectors.Database) (*contrac
 	if err != nil {
 		return nil, err
 	}
-	return db.opened(), nil
+	queryAll, release, err := db.connector.Queries(db.DB)
+	if err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	out := db.opened()
+	out.QueryAll = queryAll
+	out.Close = func() error {
+		release()
+		return db.Close()
+	}
+	return out, nil
 }
 
 func (d *Database) opened() *contract.Database {

@@ -19,6 +19,8 @@ type Database struct {
 	Postgres bool
 	// Server is where it is, without secrets; Name the database that the URL names.
 	Server, Name string
+
+	connector sqldb.Connector
 }
 
 // Open connects to a database as the sink does.
@@ -30,7 +32,7 @@ func Open(ctx context.Context, at connectors.Database) (*Database, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &Database{Postgres: d.Traits().Name == "postgres"}
+	out := &Database{Postgres: d.Traits().Name == "postgres", connector: c}
 	if out.DB, out.Server, out.Name, err = c.Open(ctx); err != nil {
 		return nil, err
 	}

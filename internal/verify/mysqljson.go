@@ -11,8 +11,7 @@ import (
 // roundsJSON reports whether a server of MySQL reads the doubles in JSON inexactly, as 8.0 does.
 func (p Place) roundsJSON(ctx context.Context) (bool, error) {
 	const probe = "0.22107472315621246"
-	var read string
-	err := p.DB.QueryRowContext(ctx, "SELECT JSON_EXTRACT('"+probe+"', '$')").Scan(&read)
+	read, err := p.value(ctx, "SELECT JSON_EXTRACT('"+probe+"', '$')")
 	return read != probe, err
 }
 

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // sum stands for a row's values; the zero one for no row.
@@ -303,14 +305,35 @@ func (s *side) query(ctx context.Context, q string, each func([]sql.RawBytes)) e
 	if s.Reader != nil {
 		return s.queryReader(ctx, q, each)
 	}
-	rows, err := s.DB.QueryContext(ctx, q)
-	if err != nil {
+	if err := s.querySQL(ctx, s.DB, contract.Query{Text: q}, each); err != nil {
 		return fmt.Errorf("%s: %w", s.Place, err)
+	}
+	return nil
+}
+
+// value returns the only value of a query's answer.
+func (p Place) value(ctx context.Context, q string) (text string, err error) {
+	err = p.querySQL(ctx, p.DB, contract.Query{Text: q}, func(v []sql.RawBytes) { text = string(v[0]) })
+	return text, err
+}
+
+// querySQL runs a query on db, or takes its answer from the glance.
+func (p Place) querySQL(ctx context.Context, db querier, q contract.Query, each func([]sql.RawBytes)) error {
+	if p.glance != nil {
+		return p.glance.query(p, q, each)
+	}
+	args := make([]any, len(q.Args))
+	for i, arg := range q.Args {
+		args[i] = arg
+	}
+	rows, err := db.QueryContext(ctx, q.Text, args...)
+	if err != nil {
+		return err
 	}
 	defer rows.Close()
 	names, err := rows.Columns()
 	if err != nil {
-		return fmt.Errorf("%s: %w", s.Place, err)
+		return err
 	}
 	values, into := make([]sql.RawBytes, len(names)), make([]any, len(names))
 	for i := range values {
@@ -318,12 +341,9 @@ func (s *side) query(ctx context.Context, q string, each func([]sql.RawBytes)) e
 	}
 	for rows.Next() {
 		if err := rows.Scan(into...); err != nil {
-			return fmt.Errorf("%s: %w", s.Place, err)
+			return err
 		}
 		each(values)
 	}
-	if err := rows.Err(); err != nil {
-		return fmt.Errorf("%s: %w", s.Place, err)
-	}
-	return nil
+	return rows.Err()
 }

@@ -24,12 +24,12 @@ func (c *Comparison) markCutSeconds(ctx context.Context, all [2][]*column) error
 		if place.DB == nil || place.Postgres {
 			continue
 		}
-		var cuts bool
-		if err := place.DB.QueryRowContext(ctx, "SELECT SECOND(CAST('00:00:00.9' AS TIME(0)))=0").Scan(&cuts); err != nil {
+		second, err := place.value(ctx, "SELECT SECOND(CAST('00:00:00.9' AS TIME(0)))")
+		if err != nil {
 			return err
 		}
 		for _, x := range all[i] {
-			x.cutsSeconds = cuts
+			x.cutsSeconds = second == "0"
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
@@ -18,6 +19,8 @@ import (
 type Place struct {
 	// DB is a pool whose sessions are in UTC, read text as UTF-8 and send statements without preparing them.
 	DB *sql.DB
+	// QueryAll lets Glance read DB. Optional.
+	QueryAll contract.QueryAllFunc
 	// Postgres: it speaks PostgreSQL's SQL, otherwise MySQL's.
 	Postgres bool
 	// Reader is set instead of DB for a copy in another kind of database.
@@ -38,6 +41,9 @@ type Place struct {
 	Schema, Table string
 	// Server says where that is, for people.
 	Server string
+
+	// glance answers the queries in place of DB. It is nil outside Glance.
+	glance *glance
 }
 
 func (p Place) String() string {
@@ -126,6 +132,9 @@ func (p Place) columns(ctx context.Context) ([]*column, error) {
 	if p.Postgres || hasKey || err != nil {
 		return columns, err
 	}
+	if p.glance != nil {
+		return nil, errNoGlance
+	}
 	// MariaDB reads columns and key at different moments, so a renamed column can lose its key. A
 	// transaction that has read the table keeps ALTER TABLE out.
 	tx, err := p.DB.BeginTx(ctx, nil)
@@ -145,31 +154,23 @@ type querier interface {
 }
 
 func (p Place) queryColumns(ctx context.Context, db querier) ([]*column, error) {
-	q, args := mysqlColumns, []any{p.Schema, p.Table, p.Schema, p.Table}
+	q := contract.Query{Text: mysqlColumns, Args: []string{p.Schema, p.Table, p.Schema, p.Table}}
 	if p.Postgres {
-		q, args = pgColumns, []any{p.Quoted()}
+		q = contract.Query{Text: pgColumns, Args: []string{p.Quoted()}}
 	}
-	rows, err := db.QueryContext(ctx, q, args...)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", p.Server, err)
-	}
-	defer rows.Close()
 	var out []*column
-	for rows.Next() {
-		var name, decl, collation string
-		var place int
-		var isPlain bool
-		if err := rows.Scan(&name, &decl, &collation, &place, &isPlain); err != nil {
-			return nil, fmt.Errorf("%s: %w", p.Server, err)
-		}
-		c := &column{Column: record.ParseMySQLType(decl), pg: p.Postgres, collation: collation, place: place, quoted: p.quote(name)}
+	err := p.querySQL(ctx, db, q, func(v []sql.RawBytes) {
+		name, decl := string(v[0]), string(v[1])
+		c := &column{Column: record.ParseMySQLType(decl), pg: p.Postgres, collation: string(v[2]), quoted: p.quote(name)}
 		if p.Postgres {
 			c.Column = record.ParsePostgresType(decl)
 		}
-		c.Name, c.ofPlainTable = name, isPlain
+		c.Name = name
+		c.place, _ = strconv.Atoi(string(v[3])) // the query selects a number and a boolean
+		c.ofPlainTable, _ = strconv.ParseBool(string(v[4]))
 		out = append(out, c)
-	}
-	if err := rows.Err(); err != nil {
+	})
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.Server, err)
 	}
 	if len(out) == 0 {

@@ -206,6 +206,9 @@ func (c *Comparison) Run(ctx context.Context) (*Report, error) {
 
 // walk finds the suspects.
 func (c *Comparison) walk(ctx context.Context) error {
+	if c.o.Source.glance != nil {
+		return c.glanceOnce(ctx)
+	}
 	if c.o.KeepChanged && c.sides[0].keys == 0 { // a changed row looks like a missing and an extra one
 		c.o.KeepMissing, c.o.KeepExtra = true, true
 	}

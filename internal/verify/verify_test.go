@@ -19,6 +19,7 @@ type database struct {
 	*sqlsink.Database
 	t    *testing.T
 	kind string
+	url  string
 }
 
 func (d *database) exec(statements ...string) {
@@ -55,7 +56,7 @@ func empty(t *testing.T, kind string) *database {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = db.Close() })
-	return &database{db, t, kind}
+	return &database{db, t, kind, url}
 }
 
 // pairs are who is compared with whom.

@@ -277,7 +277,7 @@ var pipelineShards = []suite{
 			pipelinetest: `
 				TestRecentChangesAreChecked TestRecentDocumentsAreChecked TestComparisonResumes TestIdleCost
 				TestCheckOfTargetOnlyReads TestWorkerWithLabelsCompares TestWorkerProbesWithoutTheLeadersAccess
-				TestSweepMovesBetweenWorkers TestUsersRepairOutlivesItsWorker`,
+				TestSweepMovesBetweenWorkers TestUsersRepairOutlivesItsWorker TestRoundTrips`,
 		},
 	},
 	{

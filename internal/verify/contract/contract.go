@@ -32,6 +32,8 @@ type Database struct {
 	// prepare statements.
 	SQL      *sql.DB
 	Postgres bool
+	// QueryAll may be set together with SQL.
+	QueryAll QueryAllFunc
 	// Reader is set instead of SQL for any other database. That can only hold copies.
 	Reader Reader
 	// IdentityQuery selects a text that differs between any two running servers, also between a server

@@ -24,6 +24,11 @@ type Limits struct {
 	runs bool
 }
 
+// IsPlain reports whether no step applies to the table.
+func (l Limits) IsPlain() bool {
+	return !l.runs && l.Function == "" && l.Doubt == "" && len(l.Unchecked) == 0
+}
+
 func (l *Limits) doubt(s *step, more string) {
 	if l.Doubt == "" {
 		l.Doubt = fmt.Sprintf("%s %v%s", s.Label, s.skipped, more)

@@ -187,7 +187,7 @@ func (e *End) Survey(ctx context.Context) (*connectors.Survey, error) {
 func (e *End) place(schema, table, scanned string) verify.Place {
 	if db := e.DB; db != nil {
 		return verify.Place{
-			DB: db.SQL, Postgres: db.Postgres, Reader: db.Reader, Server: db.Server,
+			DB: db.SQL, QueryAll: db.QueryAll, Postgres: db.Postgres, Reader: db.Reader, Server: db.Server,
 			Schema: cmp.Or(schema, db.Schema), Table: table,
 		}
 	}

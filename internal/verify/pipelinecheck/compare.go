@@ -94,16 +94,21 @@ type attempt struct {
 // prove compares pairs, and reports each result once it is certain. It starts no further table after stop, unless
 // that is zero. A table that the source drops meanwhile gets no result.
 func (s *session) prove(ctx context.Context, pairs []*pair, stop time.Time, report func(result)) {
+	defer forgetGlances(pairs)
 	earlier := map[tableID]attempt{}
 	for n := 1; len(pairs) > 0; n++ {
 		doubts := map[tableID]attempt{}
 		var open []*pair
-		for i, copies := range groupBy(pairs, s.readOf) {
+		groups := groupBy(pairs, s.readOf)
+		upcoming := slices.Concat(groups...)
+		for i, copies := range groups {
 			// A difference must not wait for the rest of a sweep that is held up.
 			isLate := time.Now().After(stop) || len(open) > 0 && s.sweep != nil && s.sweep.wasHeld.Load()
 			if mayStop := n == 1 && i > 0 && !stop.IsZero(); mayStop && isLate {
 				break
 			}
+			s.glanceAhead(ctx, upcoming)
+			upcoming = upcoming[len(copies):]
 			s.compareTogether(ctx, copies, func(a attempt) {
 				if a.doubtful {
 					doubts[a.pair.id], open = a, append(open, a.pair)
@@ -360,12 +365,9 @@ func describeSkipped(skipped, difference, table string, r *verify.Report) string
 		strings.Join(slices.Compact(columns), ",") + " on purpose, add that to --except or verify.except"
 }
 
-// run reads both tables. With halted, it does not wait for changes.
-func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan columnPlan, halted bool,
-) (*verify.Report, error) {
-	ctx, abort := context.WithCancelCause(ctx)
-	defer abort(nil)
-	state, _ := s.control(a.pair.id)
+// optionsFor returns the options for a pair's copy, or for that of a table that a step makes of its rows.
+func (s *session) optionsFor(of *pair, p *pairing.Pair, plan columnPlan) verify.Options {
+	state, _ := s.control(of.id)
 	o := p.Options(verify.Options{
 		Skip: plan.skip, Hidden: true, RowsPerSecond: s.rowsPerSecond, Looks: looksMax,
 		Marks: cmp.Or(s.marks, marksNeeded), Most: s.differencesMax, Strict: s.strict,
@@ -374,15 +376,29 @@ func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan col
 		KeepMissing: plan.drops.DropsRows,
 	})
 	o.Kept = p.Beside(guard.KeptName(p.Copy.Table))
-	if nameOf(p.Table) == a.pair.id.table {
-		o.Repaired, o.Only = s.repaired, s.changes[a.pair.id].only()
+	if nameOf(p.Table) == of.id.table {
+		o.Repaired, o.Only = s.repaired, s.changes[of.id].only()
 		o.KeysOnly, o.SourceReads = s.keysOnly, s.sourceReads
 		// The switch compares the rows that change during a preparation.
 		o.SkipMoving = s.changes != nil && !s.quiet && !s.keysOnly
-		s.keepCheckpoints(a, &o)
 	}
 	o.ChunkRows, o.Pace, o.Share = s.chunkRows(), s.pace, s.share
 	o.Small = p.Table.Rows >= 0 && p.Table.Rows <= smallRows
+	return o
+}
+
+// run reads both tables. With halted, it does not wait for changes.
+func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan columnPlan, halted bool,
+) (*verify.Report, error) {
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	o := s.optionsFor(a.pair, p, plan)
+	if nameOf(p.Table) == a.pair.id.table {
+		if r, err := a.takeGlance(ctx, o); r != nil {
+			return r, err
+		}
+		s.keepCheckpoints(a, &o)
+	}
 	o.Mark = func(context.Context) (func(context.Context) (bool, error), error) {
 		reached := s.mark(a.pair.id)
 		return func(ctx context.Context) (bool, error) {

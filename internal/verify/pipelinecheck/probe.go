@@ -90,7 +90,11 @@ func (s *Service) probeCompared(ctx context.Context, pipeline string, p *pair, i
 	if p == nil || p.err != nil || p.Copy.DB == nil {
 		return
 	}
-	before, now := s.entry(p.id).Probe, probeCopy(ctx, p.To.DB, p.Copy.Schema, p.Copy.Table)
+	before, now := s.entry(p.id).Probe, p.probed
+	p.probed = nil
+	if now == nil {
+		now = probeCopy(ctx, p.To.DB, p.Copy.Schema, p.Copy.Table)
+	}
 	if !now.replaces(before) {
 		return
 	}
@@ -102,8 +106,10 @@ func (s *Service) probeCompared(ctx context.Context, pipeline string, p *pair, i
 
 // probeUnknown stores a first probe of the copies that have none. Their comparison may be hours away.
 func (s *Service) probeUnknown(ctx context.Context, pipeline string, pairs []*pair) {
+	pairs = where(pairs, func(p *pair) bool { return s.entry(p.id).Probe == nil })
+	probeAhead(ctx, pairs)
 	for _, p := range pairs {
-		if ctx.Err() == nil && s.entry(p.id).Probe == nil {
+		if ctx.Err() == nil {
 			s.probeCompared(ctx, pipeline, p, true)
 		}
 	}

@@ -210,6 +210,13 @@ func (k *keyRound) readKeys(ctx context.Context, chosen []*pair, targets []pipel
 func (k *keyRound) checkAll(ctx context.Context, chosen []*pair) {
 	r := k.run
 	began, reads := time.Now(), map[string]verify.SourceReads{}
+	defer forgetGlances(chosen)
+	changed := map[tableID]*changes{}
+	for _, p := range chosen {
+		if keys := k.reader.tables[p.id.table]; len(keys.keys) > 0 {
+			changed[p.id] = &keys.changes
+		}
+	}
 	for i, p := range chosen {
 		isLate := i > 0 && p.id.table != chosen[i-1].id.table && time.Since(began) > roundTime
 		if isLate || backoff.Sleep(ctx, tablePause) != nil {
@@ -223,6 +230,8 @@ func (k *keyRound) checkAll(ctx context.Context, chosen []*pair) {
 		if reads[way] == nil {
 			reads[way] = verify.SourceReads{}
 		}
+		r.changes = changed
+		r.glanceAhead(ctx, chosen[i:])
 		k.check(ctx, p, reads[way])
 	}
 }

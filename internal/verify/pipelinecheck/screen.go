@@ -23,19 +23,26 @@ type screening struct {
 
 // screenCopies returns a new probe for each earlier one, or nil where it cannot tell.
 func screenCopies(ctx context.Context, db *contract.Database, before []*probe) (now []*probe, err error) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
 	now = make([]*probe, len(before))
-	return now, withConn(ctx, db, func(conn *sql.Conn) error {
-		s := screening{conn, db.Postgres}
-		found, err := s.readStatistics(ctx, before)
-		for at := 0; err == nil && at < len(found); at += copiesPerStatement {
-			if some := found[at:min(at+copiesPerStatement, len(found))]; s.findEmpty(ctx, some) == nil {
-				copy(now[at:], some)
-			}
-		}
+	err = withConn(ctx, db, func(conn *sql.Conn) (err error) {
+		now, err = screening{conn, db.Postgres}.screen(ctx, before)
 		return err
 	})
+	return now, err
+}
+
+// screen is screenCopies on the screening's connection.
+func (s screening) screen(ctx context.Context, before []*probe) ([]*probe, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	now := make([]*probe, len(before))
+	found, err := s.readStatistics(ctx, before)
+	for at := 0; err == nil && at < len(found); at += copiesPerStatement {
+		if some := found[at:min(at+copiesPerStatement, len(found))]; s.findEmpty(ctx, some) == nil {
+			copy(now[at:], some)
+		}
+	}
+	return now, err
 }
 
 func (s screening) quoted(p *probe) string {

@@ -84,6 +84,9 @@ type pair struct {
 	sources []connectors.SurveyedTable
 	// err says why the pair cannot be compared. Then Pair and route are nil.
 	err error
+	// glanced and probed are results that were read together with those of other pairs, or nil.
+	glanced *glanced
+	probed  *probe
 }
 
 func (c *Cluster) open(ctx context.Context, p *pipeline.Pipeline) *session {

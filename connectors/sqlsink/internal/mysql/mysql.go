@@ -230,8 +230,7 @@ type mysqlConnector struct {
 
 func (m mysqlConnector) Shown() string { return m.conf.Addr + "/" + m.conf.DBName }
 
-// pool makes a pool of connections, of which there is none yet. of is nil for readers; the
-// connections of writers can run scripts.
+// pool makes a pool of connections, of which there is none yet. With of, they can run scripts.
 func (m mysqlConnector) pool(
 	session dbsession.MySQL, of func(driver.Connector) driver.Connector,
 ) (*sql.DB, error) {

@@ -77,7 +77,7 @@ func (c scriptConn) ExecContext(ctx context.Context, text string, args []driver.
 }
 
 func (c scriptConn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
-	if strings.Contains(text, ";") {
+	if ctx.Value(scriptKey{}) == nil && strings.Contains(text, ";") {
 		return nil, driver.ErrSkip
 	}
 	return c.driverConn.QueryContext(ctx, text, args)

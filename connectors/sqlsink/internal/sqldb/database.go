@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/takeover"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // Connector makes connections; it holds the password.
@@ -17,6 +18,9 @@ type Connector interface {
 	ForSweep() Connector
 	// Open returns a pool for readers, whose values have one form whatever the server's settings are.
 	Open(ctx context.Context) (pool *sql.DB, server, database string, err error)
+	// Queries returns the contract.QueryAllFunc for a pool of Open. It may use a connection of its
+	// own, which release closes.
+	Queries(pool *sql.DB) (_ contract.QueryAllFunc, release func(), _ error)
 	// Shown says where to, without secrets.
 	Shown() string
 }
