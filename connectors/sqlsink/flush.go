@@ -106,16 +106,20 @@ func (t *topicSink) flush(ctx context.Context, together int, cuts []int) error {
 			}
 			t.moved()
 		}
-		for _, name := range t.changes.order {
-			found, err := t.writer.write(ctx, tx, t.changes.pending[name])
+		err := t.writeTogether(ctx, tx, func(p *pending) error {
+			found, err := t.writer.write(ctx, tx, p)
 			if err != nil {
-				t.counts.rowsGone = gone
-				return t.blocks(t.changes.pending[name], err)
+				return t.blocks(p, err)
 			}
 			guilty = append(guilty, found...)
-			if len(found) > 0 && !slices.Contains(refusing, t.changes.pending[name].t) {
-				refusing = append(refusing, t.changes.pending[name].t)
+			if len(found) > 0 && !slices.Contains(refusing, p.t) {
+				refusing = append(refusing, p.t)
 			}
+			return nil
+		})
+		if err != nil {
+			t.counts.rowsGone = gone
+			return err
 		}
 		from = to
 	}

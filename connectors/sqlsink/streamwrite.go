@@ -75,6 +75,10 @@ func (s *streamWriter) writePrepared(ctx context.Context, all []*pending) error 
 	if err := s.writePipelined(ctx, small, isFirst); err != nil {
 		return err
 	}
+	large, err := s.writeScripted(ctx, large)
+	if err != nil {
+		return err
+	}
 	if err := s.writeTables(ctx, large); err != nil {
 		return err
 	}
@@ -106,10 +110,7 @@ func (s *streamWriter) writePipelined(ctx context.Context, list []*pending, isFi
 	undone, err := attempt(ctx, func() (bool, error) {
 		complete, err := s.txn.tx.(sqldb.Pipeliner).SendPipeline(ctx, changes)
 		locked = err != nil && s.db.CauseOf(err) == sqldb.LockTimeout
-		if v := s.db.Judge(err); err != nil && !locked && (v == sqldb.Passing || v == sqldb.GaveWay) {
-			return false, s.failure("write rows", err)
-		}
-		return complete, nil
+		return complete, s.endsTransaction(err)
 	})
 	switch {
 	case err != nil:

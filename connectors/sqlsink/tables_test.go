@@ -29,22 +29,7 @@ func TestTableCases(t *testing.T) {
 				}
 				return k
 			},
-			Column: func(t testing.TB, table, column string) (out []string) {
-				rows, err := s.db.QueryContext(t.Context(),
-					fmt.Sprintf("SELECT CASE WHEN %s IS NOT NULL THEN CONCAT(%[1]s, '') END FROM %s", column, table))
-				if err != nil {
-					t.Fatal(err)
-				}
-				defer rows.Close()
-				for rows.Next() {
-					var v sql.NullString
-					if err := rows.Scan(&v); err != nil {
-						t.Fatal(err)
-					}
-					out = append(out, cmp.Or(v.String, "NULL"))
-				}
-				return out
-			},
+			Column: s.column,
 			Drop: func(t testing.TB, table, column string) {
 				statement := "DROP TABLE " + table
 				if column != "" {
@@ -152,4 +137,22 @@ func TestOptionsInURL(t *testing.T) {
 	s := pgServer(t)
 	s.url += "?options=-c%20lock_timeout%3D9000"
 	s.sink(t, 1)
+}
+
+// column is connectortest.Tables.Column.
+func (s server) column(t testing.TB, table, column string) (out []string) {
+	rows, err := s.db.QueryContext(t.Context(),
+		fmt.Sprintf("SELECT CASE WHEN %s IS NOT NULL THEN CONCAT(%[1]s, '') END FROM %s", column, table))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var v sql.NullString
+		if err := rows.Scan(&v); err != nil {
+			t.Fatal(err)
+		}
+		out = append(out, cmp.Or(v.String, "NULL"))
+	}
+	return out
 }
