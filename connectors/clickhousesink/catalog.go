@@ -138,7 +138,8 @@ func (cat *tableCatalog) markArranged(ctx context.Context, tgt *target) error {
 	if cat.cfg.serverVersion < tokens || !slices.ContainsFunc(tgt.columns, added) {
 		return nil
 	}
-	rows, err := cat.db.describe(ctx, systemColumns, "toString(endsWith(comment, "+literal(arrangedComment)+"))", tgt.name)
+	hasComment := "toString(endsWith(comment, " + literal(arrangedComment) + "))"
+	rows, err := cat.db.describe(ctx, systemColumns, hasComment, tgt.name)
 	isArranged := slices.ContainsFunc(rows, func(r []string) bool { return r[0] == "1" })
 	if err != nil {
 		tgt.told = nil // the next read starts again

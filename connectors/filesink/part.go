@@ -271,8 +271,8 @@ func (p *part) ship(ctx context.Context, f *file, least int) error {
 	return nil
 }
 
-// free reserves a name for a file that no other has: one that was written before the offsets were altered stays, and rows of several tables that come of one message
-// have the same offset.
+// free reserves a name that no other file has. A file from before a change of the offsets stays, and
+// rows of several tables from one message have the same offset.
 func (p *part) free(ctx context.Context, f *file) (string, error) {
 	name := f.name + p.t.ending
 	for n := 1; ; n++ {

@@ -23,7 +23,8 @@ func (t *task) writeTogether(ctx context.Context, targets []target) (written map
 	for _, tgt := range targets {
 		for _, w := range t.pending[tgt].writes {
 			if !w.void {
-				all = append(all, mongo.ClientBulkWrite{Database: tgt.db, Collection: tgt.coll, Model: forClient(w.model)})
+				model := forClient(w.model)
+				all = append(all, mongo.ClientBulkWrite{Database: tgt.db, Collection: tgt.coll, Model: model})
 			}
 		}
 	}

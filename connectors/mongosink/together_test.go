@@ -53,7 +53,8 @@ func TestRefusalAmongCollections(t *testing.T) {
 		table := &record.Table{Database: "shop", Name: name, Key: []int{0}, Columns: []record.Column{
 			{Name: "id", Type: "int", Family: record.FamilyInt}, {Name: "v", Type: "int", Family: record.FamilyInt},
 		}}
-		c := &record.ChangeEvent{Table: table, Op: record.OpCreate, After: record.Row{record.Int(int64(i)), record.Int(7)}}
+		row := record.Row{record.Int(int64(i)), record.Int(7)}
+		c := &record.ChangeEvent{Table: table, Op: record.OpCreate, After: row}
 		batch = append(batch, record.Record{Topic: name, Offset: int64(i), Value: c})
 	}
 	k := &task{}

@@ -184,7 +184,8 @@ func TestRoundTrips(t *testing.T) {
 		RequestsPerTable: 1, // the mapping for the partial row
 		Open: func(t testing.TB, tc connectors.TaskContext, addr string) connectors.SinkTask {
 			k := &task{}
-			tc.Config[keyURL], tc.Config[keyIndex], tc.Config[keyVersions] = "http://"+addr, prefix+"${table}", prefix+"versions"
+			tc.Config[keyURL], tc.Config[keyIndex] = "http://"+addr, prefix+"${table}"
+			tc.Config[keyVersions] = prefix + "versions"
 			if err := k.Open(t.Context(), tc); err != nil {
 				t.Fatal(err)
 			}

@@ -76,7 +76,8 @@ func (t *offsetTable) holds(ctx context.Context, committed map[connectors.TopicP
 	}
 	const one = " OR topic=? AND kpartition=? AND greatest(next_offset,0)>=?"
 	rows, err := t.db.Texts(ctx, "SELECT '' FROM "+t.dialect.Quote(t.v.String(OffsetsTable))+
-		" WHERE connector=? AND epoch=? AND (false"+strings.Repeat(one, len(committed))+") AND "+t.traits.IsWritable, args...)
+		" WHERE connector=? AND epoch=? AND (false"+strings.Repeat(one, len(committed))+") AND "+t.traits.IsWritable,
+		args...)
 	return err == nil && len(rows) == len(committed)
 }
 

@@ -47,7 +47,8 @@ func TestGlance(t *testing.T) {
 			from, to := source.glancePlace(), copied.glancePlace()
 			var list []Options
 			for _, c := range cases {
-				create, insert := "CREATE TABLE "+c.table+" (id int PRIMARY KEY, v text)", "INSERT INTO "+c.table+" VALUES "
+				create := "CREATE TABLE " + c.table + " (id int PRIMARY KEY, v text)"
+				insert := "INSERT INTO " + c.table + " VALUES "
 				source.exec(create, insert+rows)
 				if c.copied != "" {
 					copied.exec(create, insert+c.copied)

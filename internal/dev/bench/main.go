@@ -39,7 +39,8 @@ func main() {
 	var o options
 	var tables, parts, langs, targets string
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds")
-	flag.IntVar(&o.rows, "rows", 0, "rows of a table, instead of each table's own number; copy, conditions: of all tables")
+	flag.IntVar(&o.rows, "rows", 0,
+		"rows of a table, instead of each table's own number; copy, conditions: of all tables")
 	flag.IntVar(&o.rate, "rate", 200, "rows/s of the latency's load")
 	flag.IntVar(&o.seconds, "seconds", 20, "how long the latency is measured")
 	flag.StringVar(&tables, "tables", "orders,tiny,wide,postgres", "tables to measure")

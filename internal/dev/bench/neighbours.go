@@ -74,7 +74,8 @@ func (t *trial) besideLoad(ctx context.Context, _ string) error {
 	if err != nil {
 		return err
 	}
-	const slow = "create function slow(int) returns bool language sql as 'select $1 % 50 <> 0 or pg_sleep(0.01) is not null'"
+	const slow = "create function slow(int) returns bool language sql as " +
+		"'select $1 % 50 <> 0 or pg_sleep(0.01) is not null'"
 	if err := execute(ctx, w.to.db, slow); err != nil {
 		return err
 	}

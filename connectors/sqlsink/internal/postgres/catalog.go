@@ -46,7 +46,8 @@ func (p *pgDatabase) ColumnsOfAll(ctx context.Context, tables []string) (map[str
 	}
 	found, err := p.readColumns(ctx, tables, `SELECT at, to_regclass(CASE WHEN home = '' OR
 		(SELECT has_schema_privilege(oid, 'USAGE') FROM pg_namespace WHERE nspname = home::name) THEN name END)::oid
-		FROM unnest((SELECT $1::text[]), (SELECT $2::text[])) WITH ORDINALITY n (home, name, at) OFFSET 0`, schemas, quoted)
+		FROM unnest((SELECT $1::text[]), (SELECT $2::text[])) WITH ORDINALITY n (home, name, at) OFFSET 0`,
+		schemas, quoted)
 	if err != nil && p.Judge(err) != sqldb.Passing { // it would come again, as for a name outside the encoding
 		p.readsColumnsSingly = true
 	}
