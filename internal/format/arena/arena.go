@@ -5,7 +5,7 @@ package arena
 import "reflect"
 
 const (
-	// spareBytes is the size of the blocks that are never reused.
+	// spareBytes is the largest size of the blocks that are never reused.
 	spareBytes = 16 << 10
 	// reusedBytesMax bounds the memory that an Arena keeps.
 	reusedBytesMax = 1 << 20
@@ -30,7 +30,7 @@ func (a *Arena[T]) Take(n int) []T {
 		if n > size/4 {
 			return make([]T, n)
 		}
-		a.spare = make([]T, size)
+		a.spare = make([]T, min(size, a.taken)) // thousands of concurrent calls have an arena for one row each
 	}
 	out := a.spare[:n:n]
 	a.spare = a.spare[n:]
