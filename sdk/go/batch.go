@@ -57,6 +57,7 @@ type changeMemory struct {
 	change  transformv1.Change
 	changes [1]*transformv1.Change
 	fields  []*transformv1.Field
+	edited  transformv1.Field
 	given   []any
 }
 
@@ -136,12 +137,12 @@ func (s *Server) handleChange(ctx context.Context, in *transformv1.Change, state
 	result = &m.result
 	result.Action, result.Changes, result.State = transformv1.Action_ACTION_DROP, m.changes[:0], nil
 	for i := range changes {
-		made, out, fields := &changes[i], &m.change, m.fields[:0]
+		made, out, fields, spare := &changes[i], &m.change, m.fields[:0], &m.edited
 		if i > 0 {
-			out, fields = &transformv1.Change{}, nil
+			out, fields, spare = &transformv1.Change{}, nil, nil
 		}
 		out.Op, out.Table, out.Key, out.Topic = made.Op, made.Table, made.Key, made.Topic
-		if out.Row, err = made.Row.appendFields(fields, in.Row, given); err != nil {
+		if out.Row, err = made.Row.appendFields(fields, in.Row, given, spare); err != nil {
 			return nil, err
 		}
 		m.fields = m.change.Row

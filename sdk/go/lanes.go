@@ -30,6 +30,21 @@ type lane struct {
 	// abandon reports the running item as late, and ends the lane's share of its batch.
 	abandon func()
 	was     original
+	// work has the next run of its goroutine. A new goroutine for each call would have to grow its
+	// stack.
+	work chan func(*lane)
+}
+
+// serve runs the lane's work until the stream has ended.
+func (l *lane) serve(ended <-chan struct{}) {
+	for {
+		select {
+		case run := <-l.work:
+			run(l)
+		case <-ended:
+			return
+		}
+	}
 }
 
 // lanes bounds the handlers of one stream, and keeps their deadlines.
@@ -39,6 +54,8 @@ type lanes struct {
 	// stuck stops the start of handlers: a late one still runs, or the stream has ended.
 	stuck atomic.Bool
 
+	// ended is closed with the stream.
+	ended <-chan struct{}
 	// newContext returns a child of the stream's context.
 	newContext func() (context.Context, context.CancelCauseFunc)
 
@@ -49,6 +66,7 @@ type lanes struct {
 func newLanes(ctx context.Context, limit int) *lanes {
 	p := &lanes{
 		busy:       make(chan struct{}, max(1, limit)),
+		ended:      ctx.Done(),
 		newContext: func() (context.Context, context.CancelCauseFunc) { return context.WithCancelCause(ctx) },
 	}
 	context.AfterFunc(ctx, func() { p.stuck.Store(true) })
@@ -69,7 +87,8 @@ func (p *lanes) acquire(ctx context.Context) *lane {
 		p.free = p.free[:last]
 		return l
 	}
-	l := &lane{}
+	l := &lane{work: make(chan func(*lane), 1)}
+	go l.serve(p.ended)
 	l.ctx, l.cancel = p.newContext()
 	p.all = append(p.all, l)
 	return l
@@ -172,7 +191,7 @@ func (j *job[R]) start(ctx context.Context) {
 			return
 		}
 		j.holders.Add(1)
-		go j.run(l)
+		l.work <- j.run
 	}
 }
 

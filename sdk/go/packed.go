@@ -34,12 +34,16 @@ func (u *unpacker) unpack(p *transformv1.PackedChanges, shapes []*transformv1.Ch
 		}
 		return row
 	}
-	out := make([]*transformv1.Change, len(p.Shapes))
+	out, transaction := make([]*transformv1.Change, len(p.Shapes)), ""
 	for i := range out {
 		s, c := shapes[p.Shapes[i]], &u.changes[i]
 		c.Op, c.Schema, c.Table, c.Key, c.Changed = s.Op, s.Schema, s.Table, s.Key, s.Changed
 		c.Origin, c.Sample, c.Group, c.CommitTimeMs = s.Origin, s.Sample, p.Groups[i], p.CommitTimesMs[i]
-		c.Id, c.Transaction, c.Context = string(next()), string(next()), nil
+		c.Id, c.Context = string(next()), nil
+		if id := next(); string(id) != transaction {
+			transaction = string(id)
+		}
+		c.Transaction = transaction
 		if len(p.ContextIndexes) > 0 {
 			c.Context = p.Contexts[p.ContextIndexes[i]]
 		}
@@ -58,6 +62,8 @@ func packResults(r *transformv1.ChangeBatchResult, changes []*transformv1.Change
 		remove bool
 	}
 	p, known, whole := &transformv1.PackedResults{}, map[column]uint32{}, r.Results[:0]
+	p.EditChanges, p.EditColumns = make([]uint32, 0, len(changes)), make([]uint32, 0, len(changes))
+	p.Ends = make([]uint32, 0, len(changes))
 	edit := func(change int, c column, value []byte) {
 		at, ok := known[c]
 		if !ok {

@@ -70,20 +70,28 @@ func (c RowChange) Snapshot() bool {
 // changeOf returns the handler's input, and appends the values of its row to given.
 func changeOf(in *transformv1.Change, given []any) (RowChange, []any) {
 	c := RowChange{
-		ID: in.Id, Op: in.Op, Schema: in.Schema, Table: in.Table, Key: slices.Clone(in.Key), Sample: in.Sample,
-		Origin: cmp.Or(in.Origin, OriginLog), Transaction: in.Transaction, Changed: slices.Clone(in.Changed),
-		Context: contextOf(in.Context),
+		ID: in.Id, Op: in.Op, Schema: in.Schema, Table: in.Table, Sample: in.Sample,
+		Origin: cmp.Or(in.Origin, OriginLog), Transaction: in.Transaction, Context: contextOf(in.Context),
 	}
 	c.Before, _ = valuesOf(in.Before, given)
 	c.Row, given = valuesOf(in.Row, given)
 	if in.CommitTimeMs != 0 {
 		c.CommitTime = time.UnixMilli(in.CommitTimeMs).UTC()
 	}
+	// Key and Changed share one allocation.
+	names, keyEnd := append(make([]string, 0, len(in.Key)+len(in.Row)), in.Key...), len(in.Key)
 	if in.Op == Insert || in.Op == Update && in.Origin == "" { // an older worker does not tell the columns
-		c.Changed = make([]string, len(in.Row))
-		for i, f := range in.Row {
-			c.Changed[i] = f.Name
+		for _, f := range in.Row {
+			names = append(names, f.Name)
 		}
+	} else {
+		names = append(names, in.Changed...)
+	}
+	if keyEnd > 0 {
+		c.Key = names[:keyEnd:keyEnd]
+	}
+	if len(names) > keyEnd {
+		c.Changed = names[keyEnd:]
 	}
 	return c, given
 }
@@ -168,11 +176,17 @@ func valueOf(f *transformv1.Field) any {
 }
 
 // appendFields appends the input's columns in their order, and then the new ones by name. given has the
-// input's values. A column that still has its value keeps its field.
-func (v Values) appendFields(out, input []*transformv1.Field, given []any) (_ []*transformv1.Field, err error) {
+// input's values. A column that still has its value keeps its field. The first other one uses
+// spare, unless that is nil.
+func (v Values) appendFields(out, input []*transformv1.Field, given []any, spare *transformv1.Field,
+) (_ []*transformv1.Field, err error) {
 	out = slices.Grow(out, len(v))
 	add := func(name string, value any) {
-		f := &transformv1.Field{Name: valid(name)}
+		f := spare
+		if f == nil {
+			f = &transformv1.Field{}
+		}
+		f.Name, f.Type, f.Value, spare = valid(name), transformv1.Type_TYPE_UNSPECIFIED, nil, nil
 		if failed := setField(f, value); failed != nil && err == nil {
 			err = fmt.Errorf("column %s: %w", name, failed)
 		}
