@@ -184,7 +184,7 @@ func (p *pool) switchTo(ctx context.Context, plan Plan, still func() bool) error
 	defer p.mu.Unlock()
 	p.plan = &plan
 	p.named()
-	p.instances.notBefore, p.speed = time.Time{}, speed{}
+	p.instances.notBefore, p.instances.growth, p.speed = time.Time{}, growth{}, speed{}
 	for _, old := range slices.Clone(p.instances.up) {
 		p.instances.retire(old)
 	}
@@ -205,7 +205,6 @@ func (p *pool) rescale(s Scale) {
 		p.log.Info("the function's scale has changed", "min", s.Min, "max", s.Max)
 	}
 	p.scale = s
-	p.work.SetCaps(s.caps(p.capShare))
 	p.schedule()
 }
 
@@ -213,7 +212,7 @@ func (p *pool) setCapShare(share float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.capShare = share
-	p.work.SetCaps(p.scale.caps(share))
+	p.applyCaps()
 }
 
 // hurry makes a retry restart the task, from now until settle returns. Retries may go on for ever, and

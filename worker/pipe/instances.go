@@ -18,8 +18,8 @@ type instance struct {
 	function Function
 	// digest is that of its version, and never changes.
 	digest string
-	// concurrency is at least 1.
-	concurrency int
+	// concurrency is at least 1. spare is Profile.Spare.
+	concurrency, spare int
 	// calls has room for all open calls. callers counts the goroutines that read it.
 	calls   chan *call
 	callers int
@@ -35,10 +35,11 @@ type instance struct {
 }
 
 func newInstance(f Function) *instance {
-	concurrency := max(1, ProfileOf(f).Concurrency)
+	profile := ProfileOf(f)
+	concurrency := max(1, profile.Concurrency)
 	return &instance{
-		function: f, concurrency: concurrency, calls: make(chan *call, concurrency), activeAt: time.Now(),
-		ended: make(chan struct{}),
+		function: f, concurrency: concurrency, spare: profile.Spare, calls: make(chan *call, concurrency+profile.Spare),
+		activeAt: time.Now(), ended: make(chan struct{}),
 	}
 }
 
@@ -70,6 +71,7 @@ type instanceSet struct {
 	// notBefore delays further starts after a failed one. isFleetFull says that it has lacked a worker.
 	notBefore   time.Time
 	isFleetFull bool
+	growth      growth
 }
 
 func (s *instanceSet) count() int { return len(s.up) + s.starting }
@@ -95,6 +97,24 @@ func (s *instanceSet) free(now time.Time, isSmallCall bool, want int) *instance 
 		return nil
 	}
 	return idle
+}
+
+// withSpareRoom returns a full instance in which one more call can wait, or nil.
+func (s *instanceSet) withSpareRoom(now time.Time) *instance {
+	for _, in := range s.up {
+		if !in.hasLargeCall && in.openChanges < in.concurrency+in.spare && now.Sub(in.activeAt) < stuckTime {
+			return in
+		}
+	}
+	return nil
+}
+
+// totals returns sums over the instances that take calls.
+func (s *instanceSet) totals() (concurrency, spare, openChanges int) {
+	for _, in := range s.up {
+		concurrency, spare, openChanges = concurrency+in.concurrency, spare+in.spare, openChanges+in.openChanges
+	}
+	return concurrency, spare, openChanges
 }
 
 func (s *instanceSet) countWorking() (n int) {

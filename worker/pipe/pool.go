@@ -90,7 +90,8 @@ type pool struct {
 type call struct {
 	jobs *dispatch.Call[slot]
 	in   []kafka.Fetched
-	// slots is the number of changes that the instance takes at a time in such calls, or 0 for a large call.
+	// slots is the number of changes that share the instance's time in such calls, or 0 for a large
+	// call.
 	slots int
 	// isCostly is true unless the function is known to be fast.
 	isCostly bool
@@ -217,8 +218,12 @@ func (p *pool) schedule() {
 	if !p.lastStartAt.IsZero() && now.After(p.lastStartAt) {
 		return
 	}
+	usesSpare := p.applyCaps()
 	for p.work.CanStart(now) {
 		in := p.instances.free(now, p.speed.waits(), want)
+		if in == nil && usesSpare {
+			in = p.instances.withSpareRoom(now)
+		}
 		if in == nil {
 			break
 		}
@@ -242,6 +247,22 @@ func (p *pool) schedule() {
 		close(p.emptied)
 		p.emptied = nil
 	}
+}
+
+// applyCaps gives the dispatcher the user's caps, and reports whether calls may wait inside
+// instances. A handler then gets its next change without a round trip through the worker. Such
+// calls do not count towards the cap, so the instances' own concurrency must keep it.
+func (p *pool) applyCaps() (usesSpare bool) {
+	caps := p.scale.caps(p.capShare)
+	concurrency, spare, openChanges := p.instances.totals()
+	hasRetiredCalls := p.work.Counts().Running > openChanges
+	keepsCap := caps.InFlight == 0 || concurrency <= caps.InFlight && !hasRetiredCalls
+	usesSpare = keepsCap && caps.PerSecond == 0 && p.speed.waitsBriefly()
+	if usesSpare && caps.InFlight > 0 {
+		caps.InFlight += spare
+	}
+	p.work.SetCaps(caps)
+	return usesSpare
 }
 
 // wakeAt makes schedule run at a time, or earlier. It ignores the zero time.
@@ -275,7 +296,7 @@ func (p *pool) guard(run func() error) {
 func (p *pool) nextCall(now time.Time, in *instance, want int) *call {
 	if p.speed.waits() && in.concurrency > 1 {
 		c := p.work.next(now, 1)
-		c.slots = in.concurrency
+		c.slots = max(in.concurrency, in.openChanges+1)
 		return c
 	}
 	counts := p.work.Counts()
@@ -319,6 +340,7 @@ func (p *pool) run(in *instance, c *call) error {
 			p.speed.noteProfile(profile, p.backlog.isSerial)
 		}
 		p.speed.observe(c, out, now.Sub(began))
+		p.instances.growth.finished += c.jobs.Changes
 		if cause := p.work.finish(now, c, out); cause != nil {
 			p.showRetry(now, fmt.Errorf("%w: %w", errNotYet, cause))
 		}

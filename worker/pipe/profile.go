@@ -10,6 +10,8 @@ type Profile struct {
 	// Concurrency is the number of changes that the instance handles at a time, or 0 if it does not
 	// declare one. Above 1, the instance's methods are safe for concurrent use.
 	Concurrency int
+	// Spare is the number of further calls that can wait inside the instance for a free handler.
+	Spare int
 	// ChangeTime is the recent mean time of the handler for one change, or 0 if it is unknown.
 	ChangeTime time.Duration
 	// Worker is the id of the instance's worker. It is empty for the task's own worker.

@@ -55,8 +55,12 @@ func (p *pool) needsInstance(now time.Time) bool {
 		return false
 	case p.scale.Auto && set.starting >= len(set.up): // doubling shows the service's limit before it is far exceeded
 		return false
+	case set.countStuck() == set.count():
+		return true
+	case p.workTime()/float64(set.count()) <= float64(set.startTime):
+		return false
 	}
-	return p.workTime()/float64(set.count()) > float64(set.startTime) || set.countStuck() == set.count()
+	return !p.scale.Auto || !p.speed.waitsBriefly() || set.growth.allows(now, len(set.up), set.starting)
 }
 
 // start launches an instance. The result is closed when it is up, or when the others do without it.

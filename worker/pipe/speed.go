@@ -13,6 +13,9 @@ const (
 	memoryChanges, memoryTime = 20_000, 20 * time.Second
 	// slowChange is the handler's time from which a change is worth a call of its own.
 	slowChange = 2 * time.Millisecond
+	// briefWait is the handler's time below which a round trip matters, and a rate is quick to
+	// measure.
+	briefWait = 250 * time.Millisecond
 )
 
 // speed estimates the cost of a function's changes, and sizes its calls.
@@ -39,6 +42,9 @@ func (s *speed) noteProfile(p Profile, isSerial bool) {
 func (s *speed) waits() bool {
 	return s.concurrency > 1 && (s.changeTime == 0 || s.changeTime >= slowChange)
 }
+
+// waitsBriefly reports whether the function is known to wait, and finishes several calls a second.
+func (s *speed) waitsBriefly() bool { return s.waits() && s.changeTime > 0 && s.changeTime < briefWait }
 
 // isSlow reports whether the function waits or computes for long.
 func (s *speed) isSlow() bool { return s.waits() || s.cost() >= slowChange }

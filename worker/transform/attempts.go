@@ -156,7 +156,8 @@ func (f *Function) applyHalves(ctx context.Context, records []kafka.Fetched) ([]
 // attempt makes one call. Unless ctx has ended, no process runs a handler for the records afterwards.
 func (f *Function) attempt(ctx context.Context, records []kafka.Fetched, width int, afterDenial bool) (reply, error) {
 	waitingSince := time.Now()
-	turns := allTurns / int64(max(1, min(width, f.sessions.latest().concurrency)))
+	latest := f.sessions.latest()
+	turns := allTurns / int64(max(1, min(width, latest.concurrency+latest.spareCalls())))
 	if err := f.turns.Acquire(ctx, turns); err != nil {
 		return reply{}, err
 	}
@@ -173,6 +174,9 @@ func (f *Function) attempt(ctx context.Context, records []kafka.Fetched, width i
 	began := time.Now()
 	got, err := s.call(ctx, records, state)
 	busy := time.Since(began)
+	if s.spareCalls() > 0 && got.handled == 1 && got.handlerTime > 0 { // the call may have waited for a handler
+		busy = min(busy, got.handlerTime)
+	}
 	if err != nil {
 		return reply{}, f.endBrokenCall(ctx, s, err, busy)
 	}

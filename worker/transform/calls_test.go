@@ -135,7 +135,7 @@ func TestConcurrentCalls(t *testing.T) {
 		o := callOptions(t, language, 16)
 		f := opened(t, forTables("orders", opener(o)))
 		results(t, f, rowDoing(0, "sleep", tableevent.SampleMark, "true"))
-		if p := pipe.ProfileOf(f); p != (pipe.Profile{Concurrency: 16}) {
+		if p := pipe.ProfileOf(f); p != (pipe.Profile{Concurrency: 16, Spare: 8}) {
 			t.Errorf("after a sample, the profile is %+v", p)
 		}
 		group := loadedRows(2)

@@ -36,6 +36,8 @@ func (s *session) awaitBatch(ctx context.Context, response <-chan *transformv1.A
 		limit = max(limit, s.opts.ChangeTimeout)
 	case n > 1:
 		limit += s.changeTimeout + lateMargin
+	case s.spareCalls() > 0: // it may first wait for a late handler
+		limit = max(limit, 2*s.changeTimeout+lateMargin)
 	default:
 		limit = max(limit, s.changeTimeout+lateMargin)
 	}

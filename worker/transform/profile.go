@@ -10,11 +10,20 @@ import (
 // Profile describes the instance; see pipe.ProfileOf.
 func (f *Function) Profile() pipe.Profile {
 	s := f.sessions.latest()
-	p := pipe.Profile{Concurrency: s.concurrency, ChangeTime: f.changeTime.get()}
+	p := pipe.Profile{Concurrency: s.concurrency, Spare: s.spareCalls(), ChangeTime: f.changeTime.get()}
 	if s.proc != nil {
 		p.Worker = s.proc.Worker()
 	}
 	return p
+}
+
+// spareCalls returns how many calls may wait inside the function, which bounds its handlers itself.
+// Only deadlines bound that wait.
+func (s *session) spareCalls() int {
+	if s.changeTimeout == 0 {
+		return 0
+	}
+	return s.concurrency / 2
 }
 
 // recentChanges is about the number of changes that a recentMean remembers.

@@ -49,7 +49,7 @@ var slowLoads = map[string]slowLoad{
 	"tail": {
 		wait: callTime, tail: 2 * time.Second, warmUp: 3 * time.Second, concurrency: callsCap, capped: true, perSecond: 2600,
 	},
-	"uncapped": {wait: callTime, warmUp: 5 * time.Second, concurrency: 500, perSecond: 15_000},
+	"uncapped": {wait: callTime, warmUp: 5 * time.Second, concurrency: 500, perSecond: 30_000},
 	"hang":     {wait: time.Hour, concurrency: callsCap, capped: true, perSecond: 500},
 	"compute":  {warmUp: 10 * time.Second, concurrency: 1, perSecond: 500},
 }
@@ -82,7 +82,8 @@ type slowResult struct {
 	Figure   float64 `json:"figure"`
 	Baseline float64 `json:"baseline"`
 	InFlight int     `json:"peak_calls_in_flight"`
-	// MeanInFlight is counted at the service. Unlike a rate, it shows the time in which calls are missing.
+	// MeanInFlight is counted at the service. Unlike a rate, it shows the time in which calls are
+	// missing.
 	MeanInFlight float64 `json:"mean_calls_in_flight"`
 	// First is measured right after the backlog's last commit, and Later after the rate.
 	First delays `json:"first_delays"`

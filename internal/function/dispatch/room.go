@@ -5,8 +5,9 @@ import "time"
 const (
 	// WindowMax bounds the messages between the oldest one that is not stored and the newest (I8).
 	WindowMax = 32_768
-	// lookahead is how long the unstarted work of a window lasts. A planned stop must finish that work.
-	lookahead = 500 * time.Millisecond
+	// lookahead is how long the unstarted work of a window lasts. Half of it must cover the task's
+	// longest wait for Kafka or its target, in which nobody adds messages.
+	lookahead = time.Second
 )
 
 // Fill describes a caller's window.

@@ -1,0 +1,34 @@
+package pipe
+
+import (
+	"testing"
+	"time"
+)
+
+// A service has room for the calls of some instances. After 4 s and again after 20 s, the test
+// counts them.
+func TestInstancesGrowWhileTheyHelp(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ room, laterRoom, early, lateMin, lateMax int }{
+		{1, 1, 2, 3, 6}, {4, 4, 8, 9, 12}, {1, 64, 2, 64, 200},
+	} {
+		var g growth
+		up, starting, room := 1, 0, c.room
+		for tick := range 200 {
+			if tick == 40 {
+				if up != c.early {
+					t.Errorf("%+v: %d instances at first", c, up)
+				}
+				room = c.laterRoom
+			}
+			g.finished += 100 * min(up, room)
+			up, starting = up+starting, 0
+			for g.allows(time.UnixMilli(int64(100*tick)), up, starting) {
+				starting++
+			}
+		}
+		if up < c.lateMin || up > c.lateMax {
+			t.Errorf("%+v: %d instances at the end", c, up)
+		}
+	}
+}
