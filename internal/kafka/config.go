@@ -151,7 +151,7 @@ type Fetched struct {
 	Unwrapped bool
 	// Draft, if set, stands for Value.
 	Draft Draft
-	// Continued is true if another step reads the results, which may then be drafts.
+	// Continued is true if another step or a sink reads the results as rows. They may then be drafts.
 	Continued bool
 	// Masked numbers the pipeline's edit whose masks the reader has applied to the message, or is 0.
 	Masked uint64 `json:",omitempty"`

@@ -131,11 +131,24 @@ func (w *backlog) next(now time.Time, size int) *call {
 		shape.Fits = untilKeyRepeats()
 	}
 	c := &call{jobs: w.Next(now, shape)}
-	c.in = make([]kafka.Fetched, len(c.jobs.Jobs))
-	for i, j := range c.jobs.Jobs {
-		c.in[i] = *j.Item.message()
-	}
+	c.in = messagesOf(c.jobs.Jobs)
 	return c
+}
+
+// messagesOf returns the messages of some jobs. Neighbours in one batch need no copy.
+func messagesOf(jobs []*job) []kafka.Fetched {
+	first, areNeighbours := &jobs[0].Item, true
+	for i, j := range jobs {
+		areNeighbours = areNeighbours && j.Item.batch == first.batch && j.Item.index == first.index+i
+	}
+	if areNeighbours {
+		return slices.Clip(first.batch.in[first.index : first.index+len(jobs)])
+	}
+	in := make([]kafka.Fetched, len(jobs))
+	for i, j := range jobs {
+		in[i] = *j.Item.message()
+	}
+	return in
 }
 
 func untilKeyRepeats() func([]*job, *job) bool {

@@ -107,7 +107,8 @@ func appendNullable(text, value []byte) []byte {
 	return appendBytes(text, value)
 }
 
-// outcomeFormat begins an encoded outcome. A task makes the call again for a format that it does not know.
+// outcomeFormat begins an encoded outcome. A task makes the call again for a format that it does
+// not know.
 const outcomeFormat = 1
 
 // encodeOutcome returns a successful outcome as bytes that share no memory with it. JSON would take

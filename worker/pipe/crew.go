@@ -244,8 +244,8 @@ func (c *crew) submit(ctx context.Context, b *batch, behind int64) error {
 	return err
 }
 
-// reuseResults finishes the messages that a pool's version has handled before a stop. It returns the
-// indexes of the others.
+// reuseResults finishes the messages that a pool's version has handled before a stop. It returns
+// the indexes of the others.
 func (c *crew) reuseResults(ctx context.Context, b *batch, indexes []int, p *pool) (rest []int, _ error) {
 	if !c.finished.hasEarlier() {
 		return indexes, nil

@@ -34,16 +34,16 @@ type finishedCalls struct {
 	results finished.Results
 	inputs  inputHasher
 	order   ordering
-	// called has the keys that have needed a call in this task. Their later changes need one too, so that
-	// a service ends with each key's newest change (I4).
+	// called has the keys that have needed a call in this task. Their later changes need one too, so
+	// that a service ends with each key's newest change (I4).
 	called map[dispatch.Key]bool
 	misses int
 	// usedAt is the time of the first message, or of the latest one with a result.
 	usedAt time.Time
 }
 
-// loadFinishedCalls returns nil for a step that keeps no results. A destination keeps none, because a
-// replay must call it again. A source needs a secret, because its input is in no topic.
+// loadFinishedCalls returns nil for a step that keeps no results. A destination keeps none, because
+// a replay must call it again. A source needs a secret, because its input is in no topic.
 func loadFinishedCalls(ctx context.Context, d runner.Deps, o *Options) *finishedCalls {
 	isProtected := d.Settings.Stream == "" || d.Settings.ParkSecret != ""
 	if isStep := o.Program && !o.Destination && d.Pipeline != ""; !isStep || !isProtected || d.Task > 0 {

@@ -57,7 +57,7 @@ func (f *flight) take(ctx context.Context, from, to int) ([]Outcome, error) {
 		}
 	}
 	for i, step := range f.steps.after {
-		isContinued := i+1 < len(f.steps.after) || f.steps.boundary.protects()
+		isContinued := i+1 < len(f.steps.after) || f.steps.endsWithDrafts()
 		if err := step.continueWith(ctx, f.in[from:to], out, isContinued); err != nil {
 			return nil, err
 		}
@@ -65,7 +65,9 @@ func (f *flight) take(ctx context.Context, from, to int) ([]Outcome, error) {
 	if err := f.steps.boundary.leave(ctx, f.in[from:to], out); err != nil {
 		return nil, err
 	}
-	encodeResults(out)
+	if !f.steps.keepsDrafts {
+		encodeResults(out)
+	}
 	return out, nil
 }
 

@@ -34,6 +34,8 @@ type stepChain struct {
 	// settledRows is nil without TrackRows.
 	settledRows func(*kafka.Fetched) []int
 	boundary    *boundary
+	// keepsDrafts is set by KeepDrafts.
+	keepsDrafts bool
 }
 
 func inlineOf(before []*crew, main *crew) *Inline {
@@ -106,8 +108,20 @@ func (f *Inline) failure() error {
 	return f.main.pool.failure()
 }
 
-// NoteStored lets the steps forget their results if the gate is empty. The goroutine that passes the
-// gate must call it between batches, and before Close, unless its target may still roll them back.
+// KeepDrafts lets outcomes have drafts, for a caller that only decodes them. Such a draft shares
+// the memory of its message.
+func (f *Inline) KeepDrafts() {
+	if f != nil && !f.main.opts.Destination {
+		f.keepsDrafts = true
+	}
+}
+
+// endsWithDrafts reports whether the results of the last step are read as rows.
+func (f *Inline) endsWithDrafts() bool { return f.keepsDrafts || f.boundary.protects() }
+
+// NoteStored lets the steps forget their results if the gate is empty. The goroutine that passes
+// the gate must call it between batches, and before Close, unless its target may still roll them
+// back.
 func (f *Inline) NoteStored() {
 	if f != nil {
 		f.main.finished.noteStored()
@@ -163,7 +177,8 @@ func (f *Inline) room(s *sequence, messages, bytes int) int {
 }
 
 // Apply returns one outcome for each message, in order. A message fails if any step fails on a part
-// of it, and may be skipped as in a Window. The messages may have drafts. The outcomes have none.
+// of it, and may be skipped as in a Window. The messages may have drafts. The outcomes have none,
+// unless KeepDrafts was called.
 func (f *Inline) Apply(ctx context.Context, in []kafka.Fetched) ([]Outcome, error) {
 	flight, err := f.start(ctx, in, nil, false)
 	if err == nil {
@@ -208,7 +223,7 @@ func (f *Inline) start(ctx context.Context, in []kafka.Fetched, s *sequence, isB
 		}
 	}
 	for i := range b.in {
-		b.in[i].Continued = len(f.after) > 0 || f.boundary.protects()
+		b.in[i].Continued = len(f.after) > 0 || f.endsWithDrafts()
 	}
 	b.outcomes = make([]Outcome, len(b.in))
 	if time.Now().After(f.streakEnd) || kafka.Size(b.in) < backlogBytes {

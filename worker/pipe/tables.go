@@ -29,7 +29,8 @@ func TakesDrafts(f Function) bool {
 // ApplyToRows runs messages through a function, which sees only rows in their tables' own topics. The outcome of a
 // table event or a commit mark is always one such message. The outcomes of a stream's messages stay in the stream.
 func ApplyToRows(ctx context.Context, f Function, in []kafka.Fetched) ([]Outcome, error) {
-	if !TakesDrafts(f) {
+	if !TakesDrafts(f) && slices.ContainsFunc(in, func(m kafka.Fetched) bool { return m.Draft != nil }) {
+		in = slices.Clone(in) // the task may be reading the messages too
 		kafka.EncodeAll(in)
 	}
 	if !slices.ContainsFunc(in, func(m kafka.Fetched) bool {
@@ -39,12 +40,16 @@ func ApplyToRows(ctx context.Context, f Function, in []kafka.Fetched) ([]Outcome
 	}
 	s, samples := f.(sampler)
 	rows, origins, events := rowsOf(in, samples && s.TakesSamples())
-	out := make([]Outcome, len(in))
+	var out []Outcome
 	if len(rows) > 0 {
-		got, err := f.Apply(ctx, rows)
-		if err != nil || len(got) != len(rows) {
+		var err error
+		out, err = f.Apply(ctx, rows)
+		if err != nil || len(out) != len(rows) {
 			return nil, err
 		}
+	}
+	if got := out; len(rows) < len(in) {
+		out = make([]Outcome, len(in))
 		for n, i := range origins {
 			out[i] = got[n]
 		}
@@ -142,6 +147,10 @@ func relabel(from *kafka.Fetched, made []kafka.Message) {
 	}
 	for i := range made {
 		x, label := &made[i], kafka.Header{Key: tableevent.StreamHeader, Value: raw}
+		if x.Topic == "" && isUnwrapped(x.Headers, from.Headers) {
+			x.Headers = from.Headers
+			continue
+		}
 		if x.Topic != "" {
 			label = tableevent.Label{Topic: x.Topic, Table: tableevent.ParseLabel(raw).Table}.Header()
 		}
@@ -153,6 +162,12 @@ func relabel(from *kafka.Fetched, made []kafka.Message) {
 		}
 		x.Topic, x.Headers = "", append(headers, label)
 	}
+}
+
+// isUnwrapped reports whether headers are still a message's own, without the label at their end.
+func isUnwrapped(headers, own []kafka.Header) bool {
+	n := len(headers)
+	return n > 0 && len(own) == n+1 && &headers[0] == &own[0] && own[n].Key == tableevent.StreamHeader
 }
 
 // checkStream refuses a transform connector that would break the order of a stream. It runs once.

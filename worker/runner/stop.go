@@ -14,8 +14,9 @@ func (d Deps) FinishCallsOnStop() {
 	}
 }
 
-// EndCallsOnStop is for an attempt that can save the results of its calls without resting. A planned
-// stop passes endBy the time at which it will cancel the attempt, which should then have no open call.
+// EndCallsOnStop is for an attempt that can save the results of its calls without resting. A
+// planned stop passes endBy the time at which it will cancel the attempt, which should then have no
+// open call.
 func (d Deps) EndCallsOnStop(endBy func(time.Time)) {
 	if d.Live != nil {
 		d.Live.endCalls.Store(&endBy)

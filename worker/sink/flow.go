@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
@@ -46,6 +47,10 @@ func (l *loop) useFlow(ctx context.Context, steps *pipe.Options) {
 		return
 	}
 	task, sends := l.task.(sender)
+	_, readsDrafts := l.dec.(*convert.Decoder)
+	if needsBytes := sends || l.courier != nil || l.Settings.Events; readsDrafts && !needsBytes {
+		l.function.KeepDrafts()
+	}
 	if !hasProgram(steps) && !sends {
 		return
 	}

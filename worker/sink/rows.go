@@ -212,6 +212,7 @@ func (l *loop) readMade(r *rows, m *kafka.Fetched, o *pipe.Outcome) (stage strin
 		for n, x := range results {
 			made := *m // its place stays: sinks keep offsets by it
 			made.Key, made.Value, made.Headers, made.TimestampMS = x.Key, x.Value, x.Headers, x.TimestampMS
+			made.Draft = x.Draft
 			if x.Topic != "" {
 				made.Topic = x.Topic
 			}

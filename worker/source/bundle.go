@@ -23,8 +23,8 @@ type bundle struct {
 	within bool     // it ends within a transaction of the source's
 	topics []string // of the messages; neighbours mostly share one
 	weight int64    // of the budget
-	// positions has kafka.Fetched.LogPosition by the index in msgs, if the task has a function.
-	positions map[int]uint64
+	// positions has kafka.Fetched.LogPosition by the index in msgs, up to the last one that is set.
+	positions []uint64
 	// changes has the commit times of the batch's changes.
 	changes delay.Changes
 }

@@ -26,7 +26,7 @@ func (l *loop) convert(ctx context.Context, batch *connectors.Batch) (*bundle, e
 	b.more, b.done, b.marks = batch.Offsets, batch.Durable, 0
 	b.changes = changesOf(batch.Records)
 	l.Progress.Delay.Observe(delay.Read, b.changes, time.Now())
-	clear(b.positions)
+	b.positions = b.positions[:0]
 	l.lostLog.mark(b, l.Settings.Stream)
 	l.keysChanges, l.keysLoads = l.function.NeedsKeys()
 	var err error

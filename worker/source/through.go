@@ -40,7 +40,7 @@ func (l *loop) through(ctx context.Context, b *bundle) error {
 		if m := &msgs[i]; !dead(m) {
 			in = append(in, kafka.Fetched{
 				Topic: m.Topic, Partition: m.Partition, Offset: -1, Key: m.Key, Value: m.Value, Headers: m.Headers,
-				Draft: m.Draft, TimestampMS: m.TimestampMS, LogPosition: b.positions[i],
+				Draft: m.Draft, TimestampMS: m.TimestampMS, LogPosition: b.positionOf(i),
 			})
 		}
 	}

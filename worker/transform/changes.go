@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"slices"
 	"strconv"
 	"time"
@@ -70,9 +71,11 @@ type changeCall struct {
 	packed  transformv1.PackedChanges
 	pending []pending
 	grouper change.Grouper
-	// groups numbers the keys, and groupCount also counts the changes that need no key.
-	groups     map[string]uint32
-	groupCount uint32
+	// groups and hashedGroups number the keys, and groupCount also counts the changes that need no
+	// key.
+	groups       map[string]uint32
+	hashedGroups map[uint64]uint32
+	groupCount   uint32
 	// subject caches the subject of the topic subjectOf.
 	subjectOf, subject string
 	// noted is the memory of noteEffect.
@@ -86,6 +89,7 @@ type changeCall struct {
 func (c *changeCall) end() {
 	clear(c.pending)
 	clear(c.groups)
+	clear(c.hashedGroups)
 	clear(c.noted)
 	c.batch.Changes, c.batch.States, c.pending, c.groupCount = c.batch.Changes[:0], nil, c.pending[:0], 0
 	c.batch.Transactions = nil
@@ -209,7 +213,7 @@ func (c *changeCall) addChange(m *kafka.Fetched, p *pending, nth int) (err error
 	sent.Op, sent.Schema, sent.Table, sent.Sample = p.Op, p.Table.Database, p.Table.Name, sample
 	sent.Key, sent.Row = p.Key, p.Row
 	if p.Op == change.Update && !c.ignoresBefore {
-		sent.Before = p.Old().Row
+		sent.Before = p.OldRow()
 	} else if p.Op == change.Delete && c.destination {
 		sent.Row = p.Old().Row
 	}
@@ -248,6 +252,9 @@ func (c *changeCall) groupOf(m *kafka.Fetched, p *pending, sample bool) (uint32,
 		c.groupCount++ // in a source, a batch has no other change of a loaded row's key
 		return c.groupCount - 1, nil
 	}
+	if f := c.onlyKeyField(p.Change); f != nil && !sample {
+		return c.groupOfHash(maphash.String(groupSeed, m.Topic) ^ maphash.Bytes(groupSeed, f.Value)), nil
+	}
 	key, err := c.groupKey(m, p.Change)
 	if err != nil {
 		return 0, err
@@ -269,6 +276,33 @@ func (c *changeCall) groupOf(m *kafka.Fetched, p *pending, sample bool) (uint32,
 		}
 	}
 	return group, nil
+}
+
+var groupSeed = maphash.MakeSeed()
+
+// onlyKeyField returns the field of a key whose equal values have equal bytes. It returns nil for
+// other keys, and if the key selects a state, which a hash cannot do.
+func (c *changeCall) onlyKeyField(of *change.Change) *change.Field {
+	if len(of.Key) != 1 || c.options.State || len(c.options.StateKey) > 0 {
+		return nil
+	}
+	if f := of.Row.Get(of.Key[0]); f.GetType() == change.Integer || f.GetType() == change.Text {
+		return f
+	}
+	return nil
+}
+
+// groupOfHash returns the group of a key. A collision only puts two keys in one order.
+func (c *changeCall) groupOfHash(hash uint64) uint32 {
+	group, known := c.hashedGroups[hash]
+	if !known {
+		if c.hashedGroups == nil {
+			c.hashedGroups = map[uint64]uint32{}
+		}
+		group, c.hashedGroups[hash] = c.groupCount, c.groupCount
+		c.groupCount++
+	}
+	return group
 }
 
 func isSample(m *kafka.Fetched) bool { return tableevent.Has(m.Headers, tableevent.SampleMark) }

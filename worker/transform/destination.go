@@ -23,12 +23,18 @@ func (d destination) Profile() pipe.Profile { return pipe.ProfileOf(d.Function) 
 
 // Apply implements pipe.Function.
 func (d destination) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outcome, error) {
-	rows := slices.DeleteFunc(slices.Clone(in), func(m kafka.Fetched) bool { return isSample(&m) })
+	rows, isInvented := in, func(m kafka.Fetched) bool { return isSample(&m) }
+	if slices.ContainsFunc(in, isInvented) {
+		rows = slices.DeleteFunc(slices.Clone(in), isInvented)
+	}
 	got, err := d.Function.Apply(ctx, rows)
 	if err != nil {
 		return nil, err
 	}
-	out := make([]pipe.Outcome, len(in))
+	out := got
+	if len(rows) < len(in) {
+		out = make([]pipe.Outcome, len(in))
+	}
 	for i := range in {
 		if !isSample(&in[i]) {
 			out[i], got = got[0], got[1:]

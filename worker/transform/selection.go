@@ -42,6 +42,7 @@ func (*selection) Close() error { return nil }
 
 // Apply implements pipe.Function.
 func (s *selection) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outcome, error) {
+	defer s.codec.Recycle()
 	out := make([]pipe.Outcome, len(in))
 	for i := range in {
 		m, o := &in[i], &out[i]

@@ -14,13 +14,16 @@ import (
 // stoppedRows is the size of each backlog. At 40 calls a second, it outlasts all stops.
 const stoppedRows = 8000
 
-// stepPlace is a pipeline with slow functions. Their names begin with @, which stands for the pipeline's name.
+// stepPlace is a pipeline with slow functions. Their names begin with @, which stands for the
+// pipeline's name.
 type stepPlace struct {
 	name, steps, targetSteps string
-	// backlog is one transaction. It defaults to stoppedRows inserts. With isLoad, it precedes the pipeline.
+	// backlog is one transaction. It defaults to stoppedRows inserts. With isLoad, it precedes the
+	// pipeline.
 	backlog string
 	isLoad  bool
-	// env is a further variable of the functions. sum is that of their column n, if it is not stoppedRows.
+	// env is a further variable of the functions. sum is that of their column n, if it is not
+	// stoppedRows.
 	env string
 	sum int
 
@@ -29,13 +32,17 @@ type stepPlace struct {
 }
 
 func stepPlaces() []*stepPlace {
-	// Every second change has one key, so the calls of the other keys get far ahead of the stored progress.
+	// Every second change has one key, so the calls of the other keys get far ahead of the stored
+	// progress.
 	hotRow := fmt.Sprintf(`INSERT INTO t VALUES (0); DO $$ BEGIN FOR i IN 1..%d LOOP
 		UPDATE t SET customer_id = i WHERE id = 0; INSERT INTO t VALUES (i); END LOOP; END $$`, stoppedRows/2)
 	return []*stepPlace{
 		{name: "source", steps: `{function: @a, on_slow: wait}`},
 		{name: "load", steps: `{function: @a, on_slow: wait}`, isLoad: true},
-		{name: "mappings", steps: `{mapping: 'row.change("customer_id", 2)'}, {function: @a}, {mapping: 'row.without("pad")'}`},
+		{
+			name:  "mappings",
+			steps: `{mapping: 'row.change("customer_id", 2)'}, {function: @a}, {mapping: 'row.without("pad")'}`,
+		},
 		{name: "hot", steps: `{function: @a, on_slow: queue}`, backlog: hotRow, env: "CONCURRENCY=3", sum: stoppedRows/2 + 1},
 		{name: "connector", steps: `{function: quick}, {function: @a, on_slow: wait}`},
 		{
@@ -43,7 +50,10 @@ func stepPlaces() []*stepPlace {
 			sum: stoppedRows * (stoppedRows + 1) / 2,
 		},
 		{name: "sink", targetSteps: `{function: @a}`},
-		{name: "chain", steps: `{function: @a, on_slow: queue}, {function: @b, on_slow: queue}`, targetSteps: `{function: @c}`},
+		{
+			name: "chain", steps: `{function: @a, on_slow: queue}, {function: @b, on_slow: queue}`,
+			targetSteps: `{function: @c}`,
+		},
 	}
 }
 

@@ -1,6 +1,7 @@
 package change
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -36,6 +37,8 @@ type Change struct {
 	headers  []kafka.Header
 	format   format
 	key      any            // the message's decoded key
+	flatKey  []byte         // the message's key, if it is not decoded, and names a column outside Key
+	names    []string       // of Table's columns
 	envelope map[string]any // with jsonEnvelope
 	// rekeyed is set if the message's key belongs to another row.
 	rekeyed bool
@@ -103,6 +106,7 @@ func NewCodec(config convert.Config) (*Codec, error) {
 	if c.decoder, err = convert.NewDecoder(config); err != nil {
 		return nil, err
 	}
+	c.decoder.Lean()
 	if c.encoder, err = convert.NewEncoder(config); err != nil {
 		return nil, err
 	}
@@ -121,7 +125,11 @@ func (c *Codec) Decode(m *kafka.Fetched) (Message, error) {
 	records, err := c.decoder.Decode(c.records, *m)
 	out := Message{Changes: c.memory.changes.Take(len(records))[:0]}
 	for i := 0; i < len(records) && err == nil; i++ {
-		err = c.addRecord(&out, &Change{Index: i, headers: m.Headers}, &records[i])
+		change := Change{Index: i, headers: m.Headers}
+		if records[i].Key == nil && bytes.HasPrefix(bytes.TrimSpace(m.Key), []byte("{")) {
+			change.flatKey = m.Key
+		}
+		err = c.addRecord(&out, &change, &records[i])
 	}
 	clear(records)
 	c.records = records[:0]
@@ -157,7 +165,11 @@ func (c *Codec) addRecord(out *Message, change *Change, r *record.Record) error 
 		return nil
 	}
 	restored := c.restore(e.Table)
-	change.Table, change.Key, change.Source = restored.table, restored.key, e.Source
+	change.Table, change.Key, change.names, change.Source = restored.table, restored.key, restored.names, e.Source
+	hasKey := r.Key != nil || change.flatKey != nil
+	if namesOnly(change.flatKey, change.Key) {
+		change.flatKey = nil
+	}
 	before, after := c.rowOf(change.Table, e.Before), c.rowOf(change.Table, e.After)
 	if before == nil && change.envelope["before"] != nil { // without a schema, the two rows can differ in their types
 		old := record.Record{Value: change.envelope["before"]}
@@ -179,7 +191,7 @@ func (c *Codec) addRecord(out *Message, change *Change, r *record.Record) error 
 		change.values = e.After
 		out.add(change, Insert, after)
 	case keyless || before.Missing(change.Key) == "" && !sameKey(before, after, change.Key):
-		change.rekeyed = !keyless && r.Key != nil
+		change.rekeyed = !keyless && hasKey
 		if _, _, marked := change.doubts(); marked && !keyless {
 			update := *change
 			update.Op, update.Row, update.Before = Update, after, before
@@ -192,6 +204,16 @@ func (c *Codec) addRecord(out *Message, change *Change, r *record.Record) error 
 		out.add(change, Update, after)
 	}
 	return nil
+}
+
+// namesOnly reports whether all members of a flat key are among some columns.
+func namesOnly(flatKey []byte, columns []string) bool {
+	for name := range convert.FlatKeyNames(flatKey) {
+		if !slices.ContainsFunc(columns, func(column string) bool { return column == string(name) }) {
+			return false
+		}
+	}
+	return true
 }
 
 func sameKey(a, b Row, key []string) bool {
@@ -243,6 +265,13 @@ func KeyOf(t *record.Table) []string {
 
 // keyNames appends the names of the fields of the message's key.
 func (c *Change) keyNames(names []string) []string {
+	for name := range convert.FlatKeyNames(c.flatKey) {
+		for _, f := range c.Row {
+			if f.Name == string(name) {
+				names = append(names, f.Name)
+			}
+		}
+	}
 	switch key := c.key.(type) {
 	case map[string]any:
 		for name := range key {
@@ -262,10 +291,10 @@ func (c *Change) keyNames(names []string) []string {
 	return names
 }
 
-// restoredTable is a table with the names of its key, which all its changes share.
+// restoredTable is a table with the names of its key and columns, which all its changes share.
 type restoredTable struct {
-	table *record.Table
-	key   []string
+	table      *record.Table
+	key, names []string
 }
 
 // restore undoes what decoders change for sinks, so that the encoder writes the source's types again.
@@ -276,8 +305,10 @@ func (c *Codec) restore(decoded *record.Table) restoredTable {
 	t := *decoded
 	t.Columns = slices.Clone(t.Columns)
 	t.Envelope = &record.Envelope{Connector: "millrace", Name: "millrace", UnsignedBigInt: "precise"}
+	names := make([]string, len(t.Columns))
 	for i := range t.Columns {
 		column := &t.Columns[i]
+		names[i] = column.Name
 		restoreInstant(column)
 		if column.Type == "pg_catalog.text" {
 			column.Type, t.Envelope.Connector = "text", "postgresql"
@@ -289,6 +320,6 @@ func (c *Codec) restore(decoded *record.Table) restoredTable {
 	if len(c.tables) >= tablesMax {
 		clear(c.tables)
 	}
-	c.tables[decoded] = restoredTable{&t, slices.Clip(KeyOf(&t))}
+	c.tables[decoded] = restoredTable{&t, slices.Clip(KeyOf(&t)), names}
 	return c.tables[decoded]
 }

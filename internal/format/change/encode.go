@@ -30,6 +30,9 @@ func (c *Change) Unchanged() Result {
 
 // ChangedKey returns a column in which the result's key differs from the row's or the message's key, or "".
 func (c *Change) ChangedKey(r *Result) string {
+	if c.keepsKeyFields(r) {
+		return ""
+	}
 	for _, key := range [...][]string{c.Key, r.Key} {
 		for _, name := range key {
 			if slices.Contains(c.Key, name) != slices.Contains(r.Key, name) {
@@ -49,14 +52,23 @@ func (c *Change) ChangedKey(r *Result) string {
 	return ""
 }
 
+// keepsKeyFields is a quick test for the usual result, which has the row's own fields in its key.
+func (c *Change) keepsKeyFields(r *Result) bool {
+	if c.key != nil || c.flatKey != nil || !slices.Equal(c.Key, r.Key) {
+		return false
+	}
+	return !slices.ContainsFunc(c.Key, func(name string) bool { return c.Row.Get(name) != r.Row.Get(name) })
+}
+
 // Encode returns the message of a result, without a topic. from is a change of the message m. If m is nil, the caller
 // has made from, and the message is Canal JSON. subject is the topic that names the schemas.
 func (c *Codec) Encode(m *kafka.Fetched, from *Change, r Result, subject string) (out kafka.Message, err error) {
 	rekeyed := m == nil || from.rekeyed || from.ChangedKey(&r) != ""
-	table, row, err := c.convert(from, &r, subject)
+	asDraft := m != nil && m.Continued && !r.Sample && from.format == canal
+	table, row, err := c.convert(from, &r, subject, asDraft)
 	if err != nil && r.Op == Delete && r.Old.Row != nil { // an invalid old value must not stop the delete
 		r.Old = Old{}
-		table, row, err = c.convert(from, &r, subject)
+		table, row, err = c.convert(from, &r, subject, asDraft)
 	}
 	if err != nil {
 		return out, err
@@ -67,7 +79,7 @@ func (c *Codec) Encode(m *kafka.Fetched, from *Change, r Result, subject string)
 	event := c.eventOf(from, r.Op, table, row)
 	if r.Old.Row != nil {
 		if r.Op == Update {
-			event.Before = c.convertOld(from, &r, table, row)
+			event.Before = c.convertOld(from, &r, table, row, asDraft)
 		}
 		out.Headers = withUnknown(out.Headers, r.Old.Unknown)
 	} else if m != nil {
@@ -93,7 +105,7 @@ func (c *Codec) Encode(m *kafka.Fetched, from *Change, r Result, subject string)
 	case structured:
 		out.Value, _, err = c.structs.Value(nil, subject, event)
 	case canal:
-		err = c.encodeCanal(&out, []record.Record{{Value: event}}, m != nil && m.Continued && !r.Sample)
+		err = c.encodeCanal(&out, []record.Record{{Value: event}}, asDraft)
 	}
 	return out, err
 }
@@ -101,7 +113,7 @@ func (c *Codec) Encode(m *kafka.Fetched, from *Change, r Result, subject string)
 // encodeCanal gives a message the value of changes, or a draft if one is wanted and possible.
 func (c *Codec) encodeCanal(out *kafka.Message, changes []record.Record, asDraft bool) (err error) {
 	if asDraft {
-		if out.Draft = c.encoder.CopiedDraft(changes); out.Draft != nil {
+		if out.Draft = c.encoder.Draft(changes); out.Draft != nil {
 			return nil
 		}
 	}
@@ -113,7 +125,7 @@ func (c *Codec) encodeCanal(out *kafka.Message, changes []record.Record, asDraft
 }
 
 // convert checks and completes a result, and returns its table and values.
-func (c *Codec) convert(from *Change, r *Result, subject string) (*record.Table, record.Row, error) {
+func (c *Codec) convert(from *Change, r *Result, subject string, forDraft bool) (*record.Table, record.Row, error) {
 	if r.Op != Insert && r.Op != Update && r.Op != Delete {
 		return nil, nil, fmt.Errorf("the operation is %q, but must be insert, update or delete", r.Op)
 	}
@@ -132,7 +144,11 @@ func (c *Codec) convert(from *Change, r *Result, subject string) (*record.Table,
 	if r.Op != Delete && len(from.Row) == len(from.Table.Columns) {
 		c.Returned.complete(r, subject, from.Table)
 	}
-	return c.outputOf(from.Table).convert(from, r, c.memory.data.Take(len(r.Row)), c.memory.renamed)
+	table, row, err := c.outputOf(from.Table).convert(from, r, c.memory.resultRow(len(r.Row), forDraft), c.memory.renamed)
+	if forDraft {
+		c.memory.keepTexts(row, from.values)
+	}
+	return table, row, err
 }
 
 func (c *Codec) eventOf(from *Change, op string, table *record.Table, row record.Row) *record.ChangeEvent {

@@ -56,7 +56,7 @@ type Grouper struct {
 // cannot share a message with this one.
 func (g *Grouper) Add(out []kafka.Message, m *kafka.Fetched, from *Change, r Result, subject string,
 ) ([]kafka.Message, error) {
-	table, row, err := g.Codec.convert(from, &r, subject)
+	table, row, err := g.Codec.convert(from, &r, subject, m.Continued && !r.Sample)
 	if err == nil && (g.bytes > groupBytesMax || g.table != table) {
 		out, err = g.Flush(out, m)
 	}

@@ -13,8 +13,31 @@ type memory struct {
 	texts   arena.Arena[byte]
 	data    arena.Arena[record.Datum]
 	events  arena.Arena[record.ChangeEvent]
+	// draftData and draftTexts are never reused, because drafts refer to them.
+	draftData  arena.Arena[record.Datum]
+	draftTexts arena.Arena[byte]
 	// renamed has the original of each result of Rename.
 	renamed map[*Field]*Field
+}
+
+// resultRow returns room for a result's values. That of a draft outlasts Recycle.
+func (m *memory) resultRow(n int, forDraft bool) record.Row {
+	if forDraft {
+		return m.draftData.Take(n)
+	}
+	return m.data.Take(n)
+}
+
+// keepTexts makes the bytes of a result's values outlast Recycle. The unchanged values of the
+// decoded row given need no copy.
+func (m *memory) keepTexts(row, given record.Row) {
+	for i := range row {
+		b := row[i].B
+		isGiven := len(b) > 0 && i < len(given) && len(given[i].B) > 0 && &b[0] == &given[i].B[0]
+		if len(b) > 0 && !isGiven {
+			row[i].B = append(m.draftTexts.Take(len(b))[:0], b...)
+		}
+	}
 }
 
 // NewField returns an empty field that lasts until Recycle.
@@ -34,7 +57,8 @@ func (c *Codec) Rename(original *Field, name string) *Field {
 // NewRow returns a row of n nil fields that lasts until Recycle.
 func (c *Codec) NewRow(n int) Row { return c.memory.rows.Take(n) }
 
-// Recycle lets the codec reuse the memory of all changes that it has decoded. Encoded messages stay valid.
+// Recycle lets the codec reuse the memory of all changes that it has decoded. Encoded messages stay
+// valid, and so do drafts, as long as the messages from which they come.
 func (c *Codec) Recycle() {
 	c.decoder.Recycle()
 	m := &c.memory

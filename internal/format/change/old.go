@@ -50,6 +50,20 @@ func (c *Change) Old() Old {
 	return Old{}
 }
 
+// OldRow is Old().Row. It saves the lists of the usual update whose source has logged only the key.
+func (c *Change) OldRow() Row {
+	if _, isAllUnknown, _ := c.doubts(); c.Op == Update && isAllUnknown && c.showsNoOldValue() {
+		return nil
+	}
+	return c.Old().Row
+}
+
+// showsNoOldValue reports whether Before only repeats the new values.
+func (c *Change) showsNoOldValue() bool {
+	isSame := func(was, now *Field) bool { return was.Name == now.Name && sameValue(was, now) }
+	return len(c.Row) > len(c.Key) && slices.EqualFunc(c.Before, c.Row, isSame)
+}
+
 func (c *Change) oldOfUpdate() (old Old) {
 	listed, _, marked := c.doubts()
 	_, known := c.Changed()
@@ -137,8 +151,8 @@ func (o *output) widenForOld(from *Change, r *Result) {
 
 // convertOld returns the old values of an update, in the order of its converted row. It leaves in
 // r.Old only the values that the message will have.
-func (c *Codec) convertOld(from *Change, r *Result, t *record.Table, row record.Row) record.Row {
-	values, old := c.memory.data.Take(len(row)), Old{Row: c.NewRow(len(r.Row))[:0]}
+func (c *Codec) convertOld(from *Change, r *Result, t *record.Table, row record.Row, forDraft bool) record.Row {
+	values, old := c.memory.resultRow(len(row), forDraft), Old{Row: c.NewRow(len(r.Row))[:0]}
 	var differing []string
 	for i, f := range r.Row {
 		was := r.Old.Row.near(i, f.Name)
@@ -161,6 +175,9 @@ func (c *Codec) convertOld(from *Change, r *Result, t *record.Table, row record.
 	}
 	if from.format != canal && len(old.Row) < len(row) { // an envelope has all old values or none
 		values, old = nil, Old{Unknown: differing}
+	}
+	if forDraft {
+		c.memory.keepTexts(values, row)
 	}
 	r.Old = old
 	return values

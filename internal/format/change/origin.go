@@ -46,11 +46,11 @@ func (c *Change) Context() []byte {
 
 // Changed returns the columns that may have changed, in the row's order. An insert changes all of
 // its columns, and a delete none. If nothing tells an update's old values, it returns all columns
-// and known is false.
+// and known is false. The caller must not change the list.
 func (c *Change) Changed() (columns []string, known bool) {
 	switch c.Op {
 	case Insert:
-		return c.Row.Names(), true
+		return c.rowNames(), true
 	case Delete:
 		return nil, true
 	}
@@ -63,7 +63,7 @@ func (c *Change) Changed() (columns []string, known bool) {
 func (c *Change) findChanged() (columns []string, known bool) {
 	listed, all, marked := c.doubts()
 	if all || !marked && c.Before == nil {
-		return c.Row.Names(), false
+		return c.rowNames(), false
 	}
 	for i, f := range c.Row {
 		old := c.Before.near(i, f.Name)
@@ -72,9 +72,17 @@ func (c *Change) findChanged() (columns []string, known bool) {
 		}
 	}
 	if len(columns) == 0 && !marked && c.format == canal { // Canal writes unknown old values as unchanged ones
-		return c.Row.Names(), false
+		return c.rowNames(), false
 	}
 	return columns, true
+}
+
+// rowNames is Row.Names. The rows that have all columns of their table share one list.
+func (c *Change) rowNames() []string {
+	if slices.EqualFunc(c.Row, c.names, func(f *Field, name string) bool { return f.Name == name }) {
+		return c.names
+	}
+	return c.Row.Names()
 }
 
 func sameValue(a, b *Field) bool { return a == b || a.Type == b.Type && bytes.Equal(a.Value, b.Value) }
@@ -88,15 +96,23 @@ func withChanged(m *kafka.Fetched, from *Change, r *Result, moved bool) []kafka.
 	if isWhole := r.Op == Insert || r.Op == Delete && !losesValues; isWhole || !inStream {
 		return headers
 	}
-	value, isSameRow := []byte(allColumns), !moved && r.Table == from.Table.Name
-	if changed, known := from.Changed(); known && isSameRow && r.Op == Update {
-		value = append(make([]byte, 0, 32), '[')
-		for i, f := range r.Row {
-			if given := from.Row.near(i, f.Name); given == nil || !sameValue(given, f) || slices.Contains(changed, f.Name) {
-				value = append(appendQuoted(value, f.Name), ',')
-			}
+	changed, known := from.Changed()
+	if isSameRow := !moved && r.Table == from.Table.Name; !known || !isSameRow || r.Op != Update {
+		if n := len(headers); n+1 == len(m.Headers) && isAllChanged(m.Headers[n]) {
+			return m.Headers
 		}
-		value = append(bytes.TrimSuffix(value, []byte(",")), ']')
+		return append(headers, kafka.Header{Key: tableevent.ChangedHeader, Value: []byte(allColumns)})
 	}
+	value := append(make([]byte, 0, 32), '[')
+	for i, f := range r.Row {
+		if given := from.Row.near(i, f.Name); given == nil || !sameValue(given, f) || slices.Contains(changed, f.Name) {
+			value = append(appendQuoted(value, f.Name), ',')
+		}
+	}
+	value = append(bytes.TrimSuffix(value, []byte(",")), ']')
 	return append(headers, kafka.Header{Key: tableevent.ChangedHeader, Value: value})
+}
+
+func isAllChanged(h kafka.Header) bool {
+	return h.Key == tableevent.ChangedHeader && string(h.Value) == allColumns
 }

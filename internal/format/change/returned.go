@@ -16,6 +16,10 @@ type Returned struct {
 	mu      sync.Mutex
 	tables  map[OutputTable][]ReturnedColumn
 	unsaved map[OutputTable]bool
+	// last has the columns of the table lastOf, or is nil. Consecutive rows mostly belong to one
+	// table.
+	last   []ReturnedColumn
+	lastOf OutputTable
 }
 
 // OutputTable names a table of results.
@@ -41,6 +45,7 @@ func NewReturned() *Returned {
 func (r *Returned) Restore(table OutputTable, columns []ReturnedColumn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.last = nil
 	for _, c := range columns {
 		if !hasReturned(r.tables[table], c.Name) {
 			r.tables[table] = append(r.tables[table], c)
@@ -76,7 +81,10 @@ func (r *Returned) complete(result *Result, topic string, input *record.Table) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	table := OutputTable{Topic: topic, Schema: input.Database, Name: result.Table}
-	known := r.tables[table]
+	if r.last == nil || r.lastOf != table {
+		r.last, r.lastOf = r.tables[table], table
+	}
+	known := r.last
 	if slices.EqualFunc(known, result.Row, func(c ReturnedColumn, f *Field) bool { return c.Name == f.Name }) {
 		return
 	}
@@ -100,6 +108,6 @@ func (r *Returned) complete(result *Result, topic string, input *record.Table) {
 	result.Row = row
 	fits := len(all) <= columnsMax && (known != nil || len(r.tables) < returnedTablesMax)
 	if len(all) > len(known) && fits && !result.Sample {
-		r.tables[table], r.unsaved[table] = all, true
+		r.tables[table], r.unsaved[table], r.last = all, true, all
 	}
 }

@@ -111,6 +111,10 @@ func keyText(f *Field) string {
 		if n, err := record.ParseNumber(f.Value); err == nil {
 			return string(trimFraction(n.Append(nil)))
 		}
+	case Integer:
+		if isDigits(f.Value) {
+			return string(f.Value)
+		}
 	case Time, DateTime:
 		return string(trimFraction(f.Value))
 	default:
@@ -145,7 +149,7 @@ func appendValue(dst []byte, f *Field) []byte {
 	case Bytes:
 		return appendQuoted(dst, base64.StdEncoding.EncodeToString(f.Value))
 	case Boolean, Integer, Float, Decimal, JSON:
-		if isNatural(f.Value) || json.Valid(f.Value) { // NaN is not
+		if isPlainNumber(f.Value) || json.Valid(f.Value) { // NaN is not
 			return append(dst, f.Value...)
 		}
 	default:
@@ -153,16 +157,28 @@ func appendValue(dst []byte, f *Field) []byte {
 	return appendQuoted(dst, f.Value)
 }
 
-// isNatural is a quick test for the most frequent valid numbers.
-func isNatural(text []byte) bool {
-	return len(text) > 0 && (text[0] != '0' || len(text) == 1) &&
-		!slices.ContainsFunc(text, func(c byte) bool { return c < '0' || c > '9' })
+// isPlainNumber is a quick test for the most frequent valid numbers.
+func isPlainNumber(text []byte) bool {
+	whole, fraction, hasFraction := bytes.Cut(bytes.TrimPrefix(text, []byte("-")), []byte("."))
+	return isDigits(whole) && (whole[0] != '0' || len(whole) == 1) && (!hasFraction || isDigits(fraction))
 }
+
+func isDigits(text []byte) bool {
+	return len(text) > 0 && !slices.ContainsFunc(text, func(c byte) bool { return c < '0' || c > '9' })
+}
+
+// needsEscape marks the bytes that json.Marshal may not write as they are.
+var needsEscape = func() (table [256]bool) {
+	for c := range table {
+		table[c] = c < ' ' || c > '~' || strings.ContainsRune(`"\<>&`, rune(c))
+	}
+	return table
+}()
 
 // appendQuoted writes the same bytes as json.Marshal.
 func appendQuoted[T string | []byte](dst []byte, text T) []byte {
 	for i := range len(text) {
-		if c := text[i]; c < ' ' || c > '~' || c == '"' || c == '\\' || c == '<' || c == '>' || c == '&' {
+		if needsEscape[text[i]] {
 			quoted, _ := json.Marshal(string(text)) // text always encodes
 			return append(dst, quoted...)
 		}

@@ -19,8 +19,6 @@ const draftBytesMax = 48 << 10
 type draftMemory struct {
 	messages arena.Arena[canalRows]
 	images   arena.Arena[images]
-	data     arena.Arena[record.Datum]
-	bytes    arena.Arena[byte]
 }
 
 // Draft returns the message that Values would write, or nil if the records need to be encoded. The
@@ -30,28 +28,6 @@ func (e *Encoder) Draft(records []record.Record) kafka.Draft {
 		return m
 	}
 	return nil
-}
-
-// CopiedDraft is Draft with its own copy of the rows.
-func (e *Encoder) CopiedDraft(records []record.Record) kafka.Draft {
-	m := e.draft(records)
-	if m == nil {
-		return nil
-	}
-	for i, x := range m.rows {
-		m.rows[i] = images{e.drafts.copyRow(x.row), e.drafts.copyRow(x.before)}
-	}
-	return m
-}
-
-func (a *draftMemory) copyRow(row record.Row) record.Row {
-	out := append(a.data.Take(len(row))[:0], row...)
-	for i := range out {
-		if b := out[i].B; len(b) > 0 {
-			out[i].B = append(a.bytes.Take(len(b))[:0], b...)
-		}
-	}
-	return out
 }
 
 func (e *Encoder) draft(records []record.Record) *canalRows {
@@ -131,9 +107,12 @@ func (d *Decoder) draft(dst []record.Record, r record.Record, message *kafka.Fet
 	if t == nil || len(t.Columns) != len(m.table.Columns) {
 		return dst, false
 	}
-	var err error
-	if r.Key, err = d.half(keyPrefix, message.Key); err != nil {
-		return dst, false
+	if !d.lean || !flatMembers(message.Key, nil) {
+		key, err := d.half(keyPrefix, message.Key)
+		if err != nil {
+			return dst, false
+		}
+		r.Key = key
 	}
 	source := record.Source{TimeMS: m.timeMS, GTID: m.gtid, ProcessedMS: m.processedMS}
 	for _, h := range r.Headers {

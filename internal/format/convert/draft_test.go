@@ -30,7 +30,7 @@ func compareDraft(t *testing.T, options map[string]string, changes ...*record.Ch
 	drafter.Pin(5)
 	encoder.Pin(5)
 	value, err := encoder.Values(nil, records)
-	draft := drafter.CopiedDraft(records)
+	draft := drafter.Draft(records)
 	if draft == nil || err != nil {
 		t.Skipf("no draft: %v", err)
 	}

@@ -114,9 +114,9 @@ func (s *slab) row(n int) record.Row { return s.data.Take(n) }
 
 func (s *slab) event() *record.ChangeEvent { return s.events.New() }
 
-// Recycle lets the decoder reuse the memory of all rows and events that it has returned.
+// Recycle lets the decoder reuse the memory of all rows and events that it has returned. The bytes
+// of their values stay valid, so a draft can share them.
 func (d *Decoder) Recycle() {
 	d.slab.data.Reset()
 	d.slab.events.Reset()
-	d.slab.texts.Reset()
 }

@@ -36,8 +36,8 @@ type recentResult struct {
 	result []byte
 }
 
-// Results has the recent results of a task, and those that earlier tasks have left. The zero value is
-// empty. It is not safe for concurrent use.
+// Results has the recent results of a task, and those that earlier tasks have left. The zero value
+// is empty. It is not safe for concurrent use.
 type Results struct {
 	// recent has the oldest first.
 	recent      []recentResult
