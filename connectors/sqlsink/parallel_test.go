@@ -24,11 +24,12 @@ const runRecords = 500
 // fixedPlanner plans the same number of runs, whatever their benefit.
 type fixedPlanner struct {
 	width, runs int
+	patience    time.Duration
 }
 
-// useRuns gives a task so many connections and runs for each batch.
+// useRuns gives a task so many connections and runs for each batch. They do not give up on a busy machine.
 func useRuns(k *task, width, runs int) {
-	k.topics.parallel.planner = &fixedPlanner{width: width, runs: runs}
+	k.topics.parallel.planner = &fixedPlanner{width: width, runs: runs, patience: time.Minute}
 }
 
 func (p *fixedPlanner) MayUseRuns(records int, _ time.Time) bool { return records >= 2*runRecords }
@@ -36,7 +37,7 @@ func (p *fixedPlanner) MayUseRuns(records int, _ time.Time) bool { return record
 func (*fixedPlanner) IsFast(time.Time) bool { return false }
 
 func (p *fixedPlanner) Plan(b *schedule.Batch, from int, _ time.Time) schedule.Plan {
-	return schedule.Plan{Runs: b.Cut(from, b.End-from, p.runs), Width: p.width}
+	return schedule.Plan{Runs: b.Cut(from, b.End-from, p.runs), Width: p.width, Patience: p.patience}
 }
 
 func (*fixedPlanner) Observe(schedule.Plan, schedule.Effort, time.Duration, time.Time) {}
@@ -336,6 +337,7 @@ func TestRunGivesWay(t *testing.T) {
 		records := backlog(table, 1, 2, "v")
 		records[0].Value = change(record.OpUpdate, "0.5", "first")
 		records[runRecords].Value = change(record.OpUpdate, "0.50", "last")
+		k.topics.parallel.planner = &fixedPlanner{width: 2, runs: 2}
 		written := make(chan struct{})
 		wrapSecond(t, k, func(db sqldb.Database) sqldb.Database { return telling{db, written} })
 		k.db = hooked{Database: k.db, begins: func() { <-written }}

@@ -109,7 +109,7 @@ func (s *simulation) writeBatch(b *Batch) error {
 		if len(plan.Runs) > plan.Width {
 			s.seen["sliding"]++
 		}
-		w := NewWindow(plan.Runs, plan.Width)
+		w := NewWindow(plan, plan.Width)
 		if err := (&execution{simulation: s, batch: b, runs: plan.Runs, window: w, epoch: epoch}).run(); err != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func (s *simulation) plan(b *Batch) Plan {
 		return s.tuner.Plan(b, s.server.offset, s.now)
 	}
 	runs := b.Cut(s.server.offset, 1+s.rand.IntN(b.End), 1+s.rand.IntN(24))
-	return Plan{Runs: runs, Width: 1 + s.rand.IntN(16)}
+	return Plan{Runs: runs, Width: 1 + s.rand.IntN(16), Patience: time.Duration(s.rand.IntN(300)) * time.Millisecond}
 }
 
 // writeSerially stands for the task's single transaction.

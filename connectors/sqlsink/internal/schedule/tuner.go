@@ -11,6 +11,8 @@ const (
 	// runTime is the usual time of a run. A plan has at most runsPerConnection runs for each connection.
 	runTime           = 500 * time.Millisecond
 	runsPerConnection = 4
+	// patienceMin is also PostgreSQL's default wait before it looks for a deadlock.
+	patienceMin = time.Second
 	// slowWrite is the time for a change from which on a target waits, or works hard.
 	slowWrite = 200 * time.Microsecond
 	// failuresMax is the number of failed plans in a row after which the tuner pauses.
@@ -23,6 +25,8 @@ const (
 type Plan struct {
 	Runs  []Run
 	Width int
+	// Patience is the least time after which a window suspects a deadlock.
+	Patience time.Duration
 	// isTrial means that the search for the width measures the plan.
 	isTrial bool
 }
@@ -74,6 +78,12 @@ func (t *Tuner) isStale(now time.Time) bool {
 
 // Plan returns the runs for the next records of a batch. All records before from are committed.
 func (t *Tuner) Plan(b *Batch, from int, now time.Time) Plan {
+	plan := t.choosePlan(b, from, now)
+	plan.Patience = patienceMin + patienceFactor*t.costs.commit
+	return plan
+}
+
+func (t *Tuner) choosePlan(b *Batch, from int, now time.Time) Plan {
 	left := b.End - from
 	if !t.MayUseRuns(left, now) {
 		return Plan{}

@@ -74,7 +74,7 @@ func (k *modelTask) writePart(m modelTarget, b *Batch, from int) (next int) {
 		at  time.Time
 	}
 	var endings []ending
-	w := NewWindow(plan.Runs, plan.Width)
+	w := NewWindow(plan, plan.Width)
 	for !w.IsOver() {
 		for _, c := range w.Next(k.now) {
 			endings = append(endings, ending{c.Run, k.now.Add(m.writeTime(len(c.Writes), plan.Width))})

@@ -24,11 +24,8 @@ type Command struct {
 
 // A later run can hold a lock that the oldest one needs, for example on a unique value. It also waits
 // for the oldest one's commit, so the server cannot see this deadlock. The window ends it by rolling
-// the later runs back, when a command takes patienceMin longer than patienceFactor comparable ones.
-const (
-	patienceMin    = 250 * time.Millisecond
-	patienceFactor = 4
-)
+// the later runs back, when a command takes Plan.Patience longer than patienceFactor comparable ones.
+const patienceFactor = 4
 
 // progress is the state of a run.
 type progress struct {
@@ -50,9 +47,10 @@ type Effort struct {
 // Window runs a plan. A run begins when a connection is free, and keeps it until its commit. After an
 // error, the earlier runs still commit, and all others roll back.
 type Window struct {
-	runs  []Run
-	state []progress
-	width int
+	runs     []Run
+	state    []progress
+	width    int
+	patience time.Duration
 	// committed counts the committed runs. The runs from limit on must not commit.
 	committed, limit int
 	// failed is the index of the first run with an error, or len(runs).
@@ -63,10 +61,11 @@ type Window struct {
 	effort      Effort
 }
 
-// NewWindow returns a window for so many connections.
-func NewWindow(runs []Run, connections int) *Window {
+// NewWindow returns a window for so many connections, which may be fewer than the plan's.
+func NewWindow(plan Plan, connections int) *Window {
+	n := len(plan.Runs)
 	return &Window{
-		runs: runs, state: make([]progress, len(runs)), width: connections, limit: len(runs), failed: len(runs),
+		runs: plan.Runs, state: make([]progress, n), width: connections, patience: plan.Patience, limit: n, failed: n,
 	}
 }
 
@@ -153,7 +152,7 @@ func (w *Window) Deadline() (deadline time.Time, ok bool) {
 	if oldest.writes > w.largest {
 		expected = expected * time.Duration(oldest.writes) / time.Duration(w.largest)
 	}
-	return oldest.since.Add(patienceMin + patienceFactor*expected), true
+	return oldest.since.Add(w.patience + patienceFactor*expected), true
 }
 
 // IsOver reports whether each run has committed, or was given up and holds no locks.
