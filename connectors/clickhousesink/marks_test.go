@@ -27,3 +27,27 @@ func TestTableEmptiedAfterAnEvent(t *testing.T) {
 	must(t, b.ConfirmTarget(t.Context(), true))
 	b.expectFindings(connectors.CodeCopyDiffers)
 }
+
+// A restore loses the writes of one spread task. The marks of another task must not hide that.
+func TestRestoreBehindSpreadTasks(t *testing.T) {
+	b, src := newBench(t, false), shop("t", "id int")
+	b.startStream()
+	b.follow(connectors.TableDescribed, "", src)
+	tc := b.tc
+	tc.Task, tc.Tasks = 1, 2
+	second := b.admin.sink(t, tc)
+	write := func(k *task) {
+		b.offset++
+		must(t, put(t, k, 0, b.offset, event(src, record.OpCreate, record.Int(b.offset))))
+		must(t, k.ConfirmTarget(t.Context(), true))
+	}
+	write(second)
+	b.sql("ALTER TABLE " + quote(b.editor.versions.name) + " DELETE WHERE kpartition=-2 SETTINGS mutations_sync=2")
+	write(b.task)
+	write(b.task)
+	for name, k := range map[string]*task{"that task": second, "a single task": b.admin.sink(t, b.tc)} {
+		if code, _ := connectors.CodeOf(k.ConfirmTarget(t.Context(), true)); code != connectors.CodeRecordsLost {
+			t.Errorf("%s reports %q", name, code)
+		}
+	}
+}
