@@ -101,7 +101,7 @@ func (p *parallel) commitPlan(ctx context.Context, work *pendingBatch, plan sche
 	if err != nil {
 		p.fewer(err.Error())
 	}
-	window, began := schedule.NewWindow(plan.Runs, len(databases)), time.Now()
+	window, began := schedule.NewWindow(plan, len(databases)), time.Now()
 	appliers := p.newAppliers(work, plan.Runs, databases)
 	p.execute(ctx, window, appliers)
 	p.connections.release(len(databases))

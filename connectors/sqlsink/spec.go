@@ -92,7 +92,7 @@ func ownKeys() []configdef.Key {
 			Importance: configdef.Medium, Group: "Connection",
 			Doc: "Largest number of connections with which a task writes a backlog. It uses only as many as make the " +
 				"target faster. Their transactions commit in the order of the records, exactly once. It needs " +
-				"insert.mode=upsert. The default is 4 on a stream topic, and 16 in a pipeline that this release has created.",
+				"insert.mode=upsert. The default is 4 on a stream topic, and 16 with stream.parallel=true.",
 		},
 		{
 			Name: TableFormat, Type: configdef.String, Default: "${table}", Importance: configdef.Medium, Group: "Table", Example: "${database}_${table}",

@@ -43,7 +43,7 @@ var gate = []suite{
 				TestStoredByVersion5 TestControlStoredByVersion5 TestOrdersStoredByVersion5`,
 			"connectors/mysqlcdc":       "TestRefusals TestCompressedTransaction",
 			"connectors/postgrescdc":    "TestRefusals TestConfirmedWhenDurable TestBigTransaction",
-			"connectors/sqlsink":        "TestRunsCommitStatesOfTheSource TestTableCases/*/" + guardCases,
+			"connectors/sqlsink":        "TestRunsCommitStatesOfTheSource TestStreamRunsWithDependentRows TestTableCases/*/" + guardCases,
 			"connectors/clickhousesink": "TestLateDeleteLeavesNewerRows TestTableCases/*/" + guardCases,
 			"connectors/searchsink":     "TestTableCases/" + guardCases,
 			"connectors/iceberg/sink":   "TestTableCases/*/" + guardCases,
@@ -52,8 +52,8 @@ var gate = []suite{
 		byMake: selection{
 			"internal/dev/sim": all, "internal/dev/archtest": all, "internal/dev/suites": all,
 			"internal/pipeline/control": all, "internal/function/dispatch": all,
-			"connectors/internal/cdc/snapshot": all,
-			"connectors/internal/follow":       "TestSimulation TestSimulationNeedsGateAndDoubts",
+			"connectors/internal/cdc/snapshot": all, "connectors/sqlsink/internal/schedule": all,
+			"connectors/internal/follow": "TestSimulation TestSimulationNeedsGateAndDoubts",
 		},
 	},
 	{
