@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/millrace/millrace/internal/api"
 )
@@ -60,8 +61,31 @@ func (t *trial) startShardedCopy(ctx context.Context, shards, workers int) (c *s
 	if err != nil {
 		return nil, err
 	}
-	_, err = t.startOn(ctx, nodes, spec, asPipeline)
-	return c, err
+	p, err := t.startOn(ctx, nodes, spec, asPipeline)
+	if err != nil {
+		return nil, err
+	}
+	return c, p.awaitSpread(ctx)
+}
+
+// awaitSpread waits until the target has several tasks. A binary that never spreads gets half a minute.
+func (p *runningPipeline) awaitSpread(ctx context.Context) error {
+	client := api.NewClient(p.nodes.url)
+	stored, err := client.Pipeline(ctx, p.name)
+	if err != nil {
+		return err
+	}
+	sink := stored.Connectors[len(stored.Connectors)-1].Name
+	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+		status, err := client.Status(ctx, sink)
+		if err != nil {
+			return err
+		}
+		if len(status.Tasks) > 1 {
+			break
+		}
+	}
+	return p.wait(ctx)
 }
 
 // measureBurst returns the rate of a burst in all shards, and checks the target.
