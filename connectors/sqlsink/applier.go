@@ -159,7 +159,7 @@ func (a *applier) writePipelined(ctx context.Context, list []*pending) error {
 
 func (a *applier) writeTable(ctx context.Context, p *pending) (err error) {
 	var guilty []error
-	if p.keyless || a.work.clashing[p.t.Name] {
+	if p.keyless || p.versions || a.work.clashing[p.t.Name] {
 		guilty, err = a.output.writeChanges(ctx, p)
 	} else {
 		guilty, err = a.output.writer.write(ctx, a.tx, p)
@@ -184,7 +184,7 @@ func (a *applier) pendingOf(writes []schedule.Write) (list []*pending) {
 			a.tables[table] = new(*all.t)
 		}
 		p := &pending{
-			t: a.tables[table], copies: all.copies, keyless: all.keyless, repeats: all.repeats,
+			t: a.tables[table], copies: all.copies, keyless: all.keyless, versions: all.versions, repeats: all.repeats,
 			changes: make([]sqldb.Change, n),
 		}
 		for i, w := range writes[:n] {
@@ -192,7 +192,7 @@ func (a *applier) pendingOf(writes []schedule.Write) (list []*pending) {
 			if c.Until >= a.run.To {
 				c.Until = 0
 			}
-			c.Fresh = c.Fresh && (all.keyless || c.Since >= a.run.From)
+			c.Fresh = c.Fresh && (all.keyless || all.versions || c.Since >= a.run.From)
 			p.changes[i], p.replaced, p.deletes = c, p.replaced || c.Until > 0, p.deletes || c.Row == nil
 		}
 		list, writes = append(list, p), writes[n:]

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/schedule"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
@@ -48,6 +49,32 @@ func (s *streamReader) takeVersion(
 		Fresh: c.Op != record.OpUpdate && absent(fitted, c.After) == "",
 	})
 	return nil
+}
+
+// previousVersions returns for each change the index of its key's previous one, or schedule.NoChange.
+func previousVersions(changes []sqldb.Change) []int {
+	previous, last := make([]int, len(changes)), map[string]int{}
+	for i, c := range changes {
+		row := c.Row
+		if row == nil {
+			row = c.Key
+		}
+		key := keyOf(sourceFields(c.Shape.Keys), row)
+		at, ok := last[key]
+		if !ok {
+			at = schedule.NoChange
+		}
+		previous[i], last[key] = at, i
+	}
+	return previous
+}
+
+// dependsOnOtherKeys reports whether a change may affect or read the versions of a key that is spelled
+// otherwise. No lock would reveal that, because the versions of a key are different rows.
+func dependsOnOtherKeys(c sqldb.Change) bool {
+	keys := sourceFields(c.Shape.Keys)
+	readsFormerKey := c.Row != nil && !sameKey(keys, c.Key, c.Row) && slices.ContainsFunc(c.Row, isAbsent)
+	return readsFormerKey || slices.ContainsFunc(keys, mayFold)
 }
 
 func (s *streamWriter) writeVersions(ctx context.Context, p *pending) (guilty []error, err error) {

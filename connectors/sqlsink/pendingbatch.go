@@ -36,11 +36,15 @@ func (p *parallel) describe(tables []*pending, end int, canCut func(position int
 		if work.clashing[table.t.Name] {
 			described.Order = schedule.InOrder
 		}
+		previous := table.previous
+		if table.versions {
+			previous = previousVersions(table.changes)
+		}
 		for i := range table.changes {
 			c := &table.changes[i]
 			described.Changes[i] = schedule.Change{Position: c.Index, Previous: schedule.NoChange, IsDelete: c.Row == nil}
 			if !table.keyless {
-				described.Changes[i].Previous = table.previous[i]
+				described.Changes[i].Previous = previous[i]
 			}
 		}
 		work.Tables = append(work.Tables, described)
@@ -58,6 +62,10 @@ func orderOf(p *pending) schedule.Order {
 		return schedule.ByKey // it has only new rows
 	case p.keyless || len(p.t.Key) == 0:
 		return schedule.InOrder
+	case p.versions && slices.ContainsFunc(p.changes, dependsOnOtherKeys):
+		return schedule.InOrder
+	case p.versions:
+		return schedule.EachByKey
 	case p.deletes && slices.ContainsFunc(p.changes[0].Shape.Keys, mayFold):
 		return schedule.DeletesFirst
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/schedule"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
@@ -33,8 +32,8 @@ type batchParts struct {
 // mayCommitInParts reports whether the batch is large, and is all that the next commit needs.
 func (s *stream) mayCommitInParts() bool {
 	isAlone := s.txn.tx == nil && !s.txn.staged && len(s.offsets.next) == 0 && len(s.copies.saved) == 0
-	byKey := s.mode == sqldb.DoUpsert && s.following.Shape != tables.History
-	return isAlone && byKey && len(s.seams) > 0 && s.parallel.planner.MayUseRuns(len(s.changes.batch), time.Now())
+	canCut := s.mode == sqldb.DoUpsert && len(s.seams) > 0
+	return isAlone && canCut && s.parallel.planner.MayUseRuns(len(s.changes.batch), time.Now())
 }
 
 // commitInParts commits the batch. After an error, offsets.behind tells the committed records.

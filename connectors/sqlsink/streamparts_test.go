@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -229,6 +230,47 @@ func TestStreamRunsWithDependentRows(t *testing.T) {
 				s.shows(t, "SELECT SUM((id+1)*(amount+7*seat)) FROM accounts", digest)
 				s.shows(t, "SELECT COUNT(*) FROM entries", len(source.entryList))
 				s.shows(t, "SELECT MAX(next_offset) FROM millrace_offsets", f.offset+1)
+			})
+		})
+	}
+}
+
+// Runs give a history the same versions as one transaction, and a soft delete the same rows.
+func TestStreamRunsInOtherShapes(t *testing.T) {
+	for shape, ended := range map[string]string{"history": tables.ValidTo, "soft-delete": tables.DeletedAt} {
+		t.Run(shape, func(t *testing.T) {
+			servers(t, func(t *testing.T, s server) {
+				f := newFeed(t, s, tables.TableShape, shape)
+				for _, name := range []string{"alone", "runs"} {
+					a, random, values := declare(name, name, "1 *id int", "2 v int"), rand.New(rand.NewPCG(5, 6)), map[int]int{}
+					f.describe(a)
+					b := f.newBatch()
+					for n := 1; n <= 2*runRecords; n++ {
+						id := random.IntN(300)
+						switch old := values[id]; {
+						case old == 0:
+							b.add(tp0, a.insert(id, n))
+						case n%5 == 0:
+							b.add(tp0, a.delete(id, old))
+							delete(values, id)
+							continue
+						default:
+							b.add(tp0, a.update(id, old, id, n))
+						}
+						values[id] = n
+					}
+					if name == "alone" {
+						b.seams = nil
+					} else {
+						s.noteAtCommits(t, "SELECT 0")
+						useRuns(f.task, 4, 8)
+					}
+					f.must(b.flush(b.records))
+				}
+				s.shows(t, "SELECT COUNT(*) FROM states", 8)
+				rows := "SELECT id, v, " + ended + " FROM "
+				s.shows(t, "SELECT COUNT(*) FROM runs", s.value(t, "SELECT COUNT(*) FROM alone"))
+				s.shows(t, "SELECT COUNT(*) FROM ("+rows+"alone EXCEPT "+rows+"runs) x", 0)
 			})
 		})
 	}

@@ -16,6 +16,8 @@ const (
 	// DeletesFirst is ByKey for keys that the server may take for equal, such as 'a' and 'A'. A run
 	// writes no row of the table before its deletes, which could otherwise remove that row.
 	DeletesFirst
+	// EachByKey is ByKey for a table in which each change counts, as in a history.
+	EachByKey
 )
 
 // NoChange is the Previous of a key's first change.
@@ -54,8 +56,8 @@ type Write struct {
 // Run is one transaction of the target, for the records from From until before To.
 type Run struct {
 	From, To int
-	// Writes are sorted by After, then by table, then by position. A table with the order InOrder
-	// has all of its changes there. Other tables have the last change of each key.
+	// Writes are sorted by After, then by table, then by position. With InOrder or EachByKey, a
+	// table has all of its changes there. Other tables have the last change of each key.
 	Writes []Write
 }
 
@@ -65,6 +67,15 @@ func (b *Batch) CutFrom(position int) int {
 		position++
 	}
 	return min(position, b.End)
+}
+
+// recordsFor returns the least number of records from a position on that make so many runs.
+func (b *Batch) recordsFor(from, runs int) int {
+	end := from
+	for range runs {
+		end = b.CutFrom(end + 1)
+	}
+	return end - from
 }
 
 // Cut divides about so many records into at most count runs of equal size. All records before from
@@ -114,7 +125,7 @@ func (b *Batch) addWrites(runs []Run, table int) {
 		case previous < 0: // the key has no earlier change, or a committed one
 		case places[previous].run == run:
 			place.after = places[previous].after
-			places[previous].isReplaced = true
+			places[previous].isReplaced = t.Order != EachByKey
 		default:
 			place.after = places[previous].run + 1
 		}
@@ -145,7 +156,7 @@ func (b *Batch) distinctKeys(from int) (n int) {
 		t := &b.Tables[i]
 		first := t.indexAt(from)
 		for _, c := range t.Changes[first:] {
-			if c.Previous < first {
+			if c.Previous < first || t.Order == EachByKey {
 				n++
 			}
 		}

@@ -44,7 +44,8 @@ type trial struct {
 func (s *search) isDue(now time.Time) bool { return !now.Before(s.nextAt) }
 
 // nextTrial returns the width and size of a trial's next plan, if the batch suits one.
-func (s *search) nextTrial(c costs, left int, now time.Time) (width, records int, ok bool) {
+func (s *search) nextTrial(c costs, b *Batch, from int, now time.Time) (width, records int, ok bool) {
+	left := b.End - from
 	if s.trial.baseRate > 0 && now.Sub(s.trial.beganAt) < trialAgeMax {
 		return s.trial.candidate, s.trial.records, left >= s.trial.records*3/4
 	}
@@ -54,7 +55,7 @@ func (s *search) nextTrial(c costs, left int, now time.Time) (width, records int
 		return 0, 0, false
 	}
 	wide := max(s.width, candidate)
-	wanted := wide * c.runRecords(trialRunTime, wide)
+	wanted := max(wide*c.runRecords(trialRunTime, wide), b.recordsFor(from, wide))
 	s.trial = trial{candidate: candidate, records: min(wanted, left), beganAt: now, isCutShort: wanted >= left}
 	return s.width, s.trial.records, true
 }

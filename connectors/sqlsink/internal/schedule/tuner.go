@@ -93,7 +93,7 @@ func (t *Tuner) choosePlan(b *Batch, from int, now time.Time) Plan {
 	}
 	useful := t.costs.widthFor(left)
 	if t.search.isDue(now) && !t.mergingWins(b, t.usualPlan(b, from, min(t.search.widthMax, useful))) {
-		if width, records, ok := t.search.nextTrial(t.costs, left, now); ok {
+		if width, records, ok := t.search.nextTrial(t.costs, b, from, now); ok {
 			return Plan{Runs: b.Cut(from, records, width), Width: width, isTrial: true}
 		}
 	}

@@ -13,6 +13,8 @@ type modelTarget struct {
 	cores                 int
 	// keys is the number of rows, and hotEvery the distance between two changes of one further row.
 	keys, hotEvery int
+	// transaction is the number of records between two cuts, or 0 for one.
+	transaction int
 }
 
 func (m modelTarget) writeTime(writes, connections int) time.Duration {
@@ -35,7 +37,8 @@ func (m modelTarget) batch(r *rand.Rand) *Batch {
 		last[key] = position
 		table.Changes = append(table.Changes, Change{Position: position, Previous: previous})
 	}
-	return &Batch{Tables: []Table{table}, End: records, CanCut: func(int) bool { return true }}
+	canCut := func(position int) bool { return position%max(m.transaction, 1) == 0 }
+	return &Batch{Tables: []Table{table}, End: records, CanCut: canCut}
 }
 
 // modelTask drives a tuner with a clock of its own.
@@ -101,8 +104,8 @@ var (
 )
 
 func TestWidthFollowsTheBenefit(t *testing.T) {
-	hot, distant, few := waiting, waiting, waiting
-	hot.hotEvery, distant.roundTrip, few.keys = 3, far, 100
+	hot, distant, few, large := waiting, waiting, waiting, waiting
+	hot.hotEvery, distant.roundTrip, few.keys, large.transaction = 3, far, 100, 1000
 	for name, c := range map[string]struct {
 		target                      modelTarget
 		batches, widthMin, widthMax int
@@ -114,6 +117,7 @@ func TestWidthFollowsTheBenefit(t *testing.T) {
 		"waiting":             {waiting, 2, 16, 16, 9},
 		"waiting, a hot row":  {hot, 2, 16, 16, 8},
 		"waiting and distant": {distant, 20, 8, 16, 6},
+		"large transactions":  {large, 20, 8, 16, 4},
 		"only hot rows":       {few, 100, 1, 1, 0.95},
 	} {
 		k := newModelTask(16)
