@@ -24,20 +24,29 @@ func TestSharedFirstLoad(t *testing.T) {
 	for _, kind := range []string{"postgres", "mariadb", "mysql"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			sharedFirstLoad(t, kind)
+			sharedFirstLoad(t, kind, false)
 		})
 	}
+	t.Run("postgres in storage order", func(t *testing.T) {
+		t.Parallel()
+		sharedFirstLoad(t, "postgres", true)
+	})
 }
 
-func sharedFirstLoad(t *testing.T, kind string) {
+func sharedFirstLoad(t *testing.T, kind string, isScattered bool) {
 	const tables, rows = 4, 10_000
 	ctx, broker, src, dst := t.Context(), testkit.Kafka(t), sideOf(t, kind, ""), sideOf(t, "postgres", "")
 	var values []string
 	for id := range rows {
 		values = append(values, fmt.Sprintf("(%d,1)", id))
 	}
+	columns := "id int PRIMARY KEY, version int"
+	if isScattered {
+		rand.Shuffle(rows, func(i, j int) { values[i], values[j] = values[j], values[i] })
+		columns += ", pad char(250) DEFAULT ''"
+	}
 	for i := range tables {
-		src.exec(ctx, t, fmt.Sprintf("CREATE TABLE t%d (id int PRIMARY KEY, version int)", i),
+		src.exec(ctx, t, fmt.Sprintf("CREATE TABLE t%d (%s)", i, columns),
 			fmt.Sprintf("INSERT INTO t%d VALUES %s", i, strings.Join(values, ",")))
 	}
 	f := group(ctx, t, on(broker), "a", "b", "c")
@@ -67,6 +76,10 @@ func sharedFirstLoad(t *testing.T, kind string) {
 		worker := awaitRowsOf(t, clusterOf(f), source, task)
 		crashAndStart(ctx, t, f.Nodes[slices.IndexFunc(f.Nodes, func(n *fleet.Node) bool { return n.ID == worker })])
 	}
+	offsets := via(ctx, t, f.Nodes[0], "connector", "offsets", "get", source)
+	if isScattered && !strings.Contains(offsets, "storage order") {
+		t.Error("the load does not read in storage order")
+	}
 	_, err = p.c.PutPipeline(ctx, spec("4000"))
 	noError(t, err)
 	p.expect(0, "wait --timeout 5m")
@@ -75,7 +88,7 @@ func sharedFirstLoad(t *testing.T, kind string) {
 	info, err := p.c.Get(ctx, source)
 	noError(t, err)
 	topic := info.Config["stream.topic"]
-	checkVersions(t, broker, topic)
+	checkVersions(t, broker, topic, isScattered)
 	via(ctx, t, f.Nodes[0], "verify", "topic", topic)
 }
 
@@ -96,8 +109,9 @@ func awaitRowsOf(t *testing.T, c fleet.Cluster, source string, task int) (worker
 	return worker
 }
 
-// checkVersions reads Canal JSON of rows with an id and a version.
-func checkVersions(t *testing.T, broker, topic string) {
+// checkVersions reads Canal JSON of rows with an id and a version. With rowsMove, a row may be
+// loaded again after an update.
+func checkVersions(t *testing.T, broker, topic string, rowsMove bool) {
 	t.Helper()
 	const deleted = 1 << 30
 	c := kafka.Config{Brokers: []string{broker}}
@@ -125,7 +139,7 @@ func checkVersions(t *testing.T, broker, topic string) {
 				return fmt.Errorf("offset %d: row %s has version %d after %d; snapshot: %t, read before: %t",
 					m.Offset, key, version, versions[key], snapshot, read[key])
 			}
-			versions[key], read[key] = version, read[key] || snapshot
+			versions[key], read[key] = version, read[key] && !rowsMove || snapshot
 		}
 		return err
 	}))

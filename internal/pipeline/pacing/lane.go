@@ -169,7 +169,7 @@ func (l *lane) isStalled(now time.Time) bool {
 
 // wait describes the lead. reserved is the part of it that the source is reading.
 func (l *lane) wait(now time.Time, reserved int64) Wait {
-	w := Wait{Sink: l.route.Sink(), Bytes: l.bytes, IsFull: l.bytes >= l.limits.Bytes, IsStalled: l.isStalled(now)}
+	w := Wait{Sink: l.route.Sink(), Bytes: l.bytes, IsFull: l.bytes+reserved >= l.limits.Bytes, IsStalled: l.isStalled(now)}
 	var uncommitted int64
 	before := make([]int64, len(l.route.Hops))
 	for _, m := range l.marks {

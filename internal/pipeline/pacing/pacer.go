@@ -64,6 +64,7 @@ type Pacer struct {
 	lanes    []*lane
 	reserved int64
 	last     BatchID
+	causes   causes
 }
 
 // New returns a Pacer. stored is the result of Leads in an earlier task, or nil.
@@ -77,32 +78,48 @@ func New(limits Limits, routes []Route, stored map[string]Lead, now time.Time) *
 
 // Reserve returns a ticket, or else the reason to ask again after the next Observe or Release.
 func (p *Pacer) Reserve(now time.Time, r Request) (*Ticket, Wait) {
-	for _, l := range p.lanes {
-		if l.bytes >= p.limits.Bytes {
-			return nil, l.wait(now, p.reserved)
-		}
-		if l.bytes+p.reserved == 0 {
-			l.window.expire(now)
-		}
+	size, blocking := p.admit(now, r)
+	if blocking != nil {
+		return nil, p.causes.add(now, blocking.wait(now, p.reserved))
 	}
-	size := r.Bytes
-	if !r.HoldsLog {
-		lanes := p.pacemakers(now)
-		for _, l := range lanes {
-			size = min(size, l.window.size()/chunksPerWindow)
-		}
-		for _, l := range lanes {
-			if lead := l.bytes + p.reserved; lead > 0 && lead+size > l.window.size() {
-				return nil, l.wait(now, p.reserved)
-			}
-		}
-	}
+	p.causes.add(now, Wait{IsReading: true})
 	t := &Ticket{Bytes: size, unused: size}
 	for _, l := range p.lanes {
 		t.starts = append(t.starts, l.window.start(now, l.bytes+p.reserved))
 	}
 	p.reserved += size
 	return t, Wait{}
+}
+
+// admit returns the size of the next chunk, or the lane that has no room for it.
+func (p *Pacer) admit(now time.Time, r Request) (size int64, blocking *lane) {
+	size = r.Bytes
+	for _, l := range p.lanes {
+		room := p.limits.Bytes - l.bytes
+		if !r.HoldsLog { // otherwise the reserved chunks may be waiting for this read
+			room -= p.reserved
+		}
+		if room <= 0 {
+			return 0, l
+		}
+		size = min(size, max(room, windowMin/chunksPerWindow))
+		if l.bytes+p.reserved == 0 {
+			l.window.expire(now)
+		}
+	}
+	if r.HoldsLog {
+		return size, nil
+	}
+	lanes := p.pacemakers(now)
+	for _, l := range lanes {
+		size = min(size, l.window.size()/chunksPerWindow)
+	}
+	for _, l := range lanes {
+		if lead := l.bytes + p.reserved; lead > 0 && lead+size > l.window.size() {
+			return 0, l
+		}
+	}
+	return size, nil
 }
 
 // pacemakers returns the lanes that make progress. If none does, it returns all: a longer lead would

@@ -79,15 +79,19 @@ func (w *world) run(d time.Duration, over *reader) (rate, lead int64) {
 	return (w.ends["stream"] - before) * int64(time.Second) / int64(d), lead
 }
 
+// load begins at most one chunk, because each needs a query for its bound.
 func (w *world) load() {
-	for w.credit = min(w.credit, 0) + w.sourceRate*int64(tick)/int64(time.Second); w.credit > 0 && len(w.reads) < 4; {
-		var ticket *Ticket
-		if ticket, w.wait = w.pacer.Reserve(w.now, Request{Bytes: chunkBytes}); ticket == nil {
-			return
-		}
-		w.credit -= ticket.Bytes
-		w.reads = append(w.reads, read{ticket, w.now.Add(w.readTime)})
+	w.credit = min(w.credit, 0) + w.sourceRate*int64(tick)/int64(time.Second)
+	if w.credit <= 0 || len(w.reads) == 4 {
+		return
 	}
+	ticket, wait := w.pacer.Reserve(w.now, Request{Bytes: chunkBytes})
+	if ticket == nil {
+		w.wait = wait
+		return
+	}
+	w.credit -= ticket.Bytes
+	w.reads = append(w.reads, read{ticket, w.now.Add(w.readTime)})
 }
 
 func (w *world) step() {
@@ -111,7 +115,7 @@ func (w *world) step() {
 }
 
 func TestLoadLeadsByASecondAtFullRate(t *testing.T) {
-	for _, rate := range []int64{mib / 2, 4 * mib, 100 * mib} {
+	for _, rate := range []int64{mib / 4, mib / 2, 4 * mib, 100 * mib} {
 		for _, latency := range []time.Duration{0, 200 * time.Millisecond} {
 			t.Run(fmt.Sprint(rate, latency), func(t *testing.T) {
 				slow := sink("slow", rate)
@@ -120,6 +124,9 @@ func TestLoadLeadsByASecondAtFullRate(t *testing.T) {
 				got, lead := w.run(time.Minute, slow)
 				if want := min(rate, w.sourceRate) * 95 / 100; got < want {
 					t.Errorf("the load has %d bytes a second, want %d", got, want)
+				}
+				if rate < w.sourceRate && w.wait.Reader != "slow" {
+					t.Errorf("the load waits for %+v", w.wait)
 				}
 				if lead > rate*5/4 {
 					t.Errorf("a change waits behind %d bytes, at %d a second", lead, rate)
@@ -192,7 +199,7 @@ func TestLoadPassesASinkThatIsDownUpToTheLimit(t *testing.T) {
 	w := newWorld(defaults, []*reader{sink("up", 10*mib), down})
 	for restart := range 4 {
 		_, lead := w.run(time.Minute, down)
-		if lead < defaults.Bytes || lead > defaults.Bytes+chunkBytes || !w.wait.IsFull || w.wait.Sink != "down" {
+		if lead < defaults.Bytes || lead > defaults.Bytes+windowMin || !w.wait.IsFull || w.wait.Sink != "down" {
 			t.Fatalf("after %d restarts, the lead is %d bytes: %+v", restart, lead, w.wait)
 		}
 		w.pacer = New(defaults, w.routes, w.pacer.Leads(), w.now)

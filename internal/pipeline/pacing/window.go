@@ -3,8 +3,8 @@ package pacing
 import "time"
 
 const (
-	// windowMin is the lead that each sink gets before its rate is known: about a thousand narrow rows.
-	windowMin = 128 << 10
+	// windowMin is the lead that each sink gets before its rate is known: about 500 narrow rows.
+	windowMin = 64 << 10
 	// chunksPerWindow lets the source read chunks while the sink writes others.
 	chunksPerWindow = 4
 	// queueMax bounds the delay that a load adds on a route with a long latency.
@@ -105,17 +105,14 @@ func (w *window) rateSince(now time.Time, from count) float64 {
 func (w *window) deliver(now time.Time, bytes int64, newest start) {
 	w.delivered += bytes
 	w.deliveredAt, w.busyAt = now, now
-	if newest.reserved.at.IsZero() {
+	if newest.reserved.at.IsZero() { // an earlier task has sent these rows
 		return
 	}
 	took, rate := now.Sub(newest.sent.at), max(w.rateSince(now, newest.reserved), w.rateSince(now, newest.sent))
 	switch {
 	case newest.isProbe:
 		w.latency, w.readTime, w.probedAt = took, newest.readTime, now
-		if !w.isProbing { // a probe that interrupts a load says nothing about the sink's rate
-			w.rate = rate
-		}
-		w.isProbing = false
+		w.rate, w.isProbing = max(w.rate, rate), false // so small a lead cannot show that the sink is slower
 	case w.isProbing:
 	default:
 		w.rate, w.latency, w.readTime = rate, min(w.latency, took), min(w.readTime, newest.readTime)
