@@ -371,3 +371,23 @@ func (t *source) Backlog(ctx context.Context) (bool, error) {
 	}
 	return cdc.StandsStill(ctx, t.stream.place, t.stream.watch.prober.readEnd)
 }
+
+// LogBacklog returns the bytes of binlog after an offset.
+func (t *source) LogBacklog(ctx context.Context, offset connectors.Offset) (bytes int64, err error) {
+	file, _ := offset.Position["file"].(string)
+	pos, _ := offset.Position["pos"].(float64)
+	if file == "" || t.Complete() || t.stream == nil {
+		return 0, nil
+	}
+	err = t.stream.watch.prober.conn.Ask(ctx, func(ctx context.Context, c *conn) error {
+		logs, err := c.query(ctx, "SHOW BINARY LOGS")
+		bytes = -int64(pos)
+		for _, log := range logs {
+			if fileNumber(log[0]) >= fileNumber(file) {
+				bytes += int64(atoi(log[1]))
+			}
+		}
+		return err
+	})
+	return max(bytes, 0), err
+}

@@ -414,3 +414,13 @@ func (t *source) Backlog(ctx context.Context) (bool, error) {
 		return t.stream.probes.end.Get(ctx, t.stream.probes.readEnd)
 	})
 }
+
+// LogBacklog returns the bytes of log after an offset, also those of other databases.
+func (t *source) LogBacklog(ctx context.Context, offset connectors.Offset) (int64, error) {
+	at, ok, err := number(offset.Position, "lsn_commit")
+	if err != nil || !ok || t.Complete() || t.stream == nil {
+		return 0, err
+	}
+	end, err := t.stream.probes.readEnd(ctx)
+	return int64(max(uint64(end), at) - at), err
+}

@@ -587,6 +587,7 @@ func (h *Herder) taskProgress(c *state.Connector, units map[int32]unit) []api.Ta
 			}
 			t.Tables, t.Synced = tableProgress(p)
 			t.MarkedTables = markedTables(p)
+			t.Recent, t.LoadWait = recentWorkOf(p.GetRecentWork()), loadWaitOf(p.GetLoadWait())
 			t.Markers, t.Gap, t.MissedDeletes = markersOf(p), gapOf(p), p.ReadMissedDeletes()
 		}
 		tasks = append(tasks, t)

@@ -400,6 +400,10 @@ type TaskProgress struct {
 	WaitingTables []WaitingTable `json:"waiting_tables,omitempty"`
 	// OtherTablesLagMS, with WaitingTables, is the lag of the tables that it does not name.
 	OtherTablesLagMS int64 `json:"other_tables_lag_ms,omitempty"`
+	// Recent is nil while the task is idle.
+	Recent *RecentWork `json:"recent,omitempty"`
+	// LoadWait is set while a source's load waits for its sinks.
+	LoadWait *LoadWait `json:"load_wait,omitempty"`
 }
 
 // FunctionUsage is what a transform task's function has used since the task started on its worker.

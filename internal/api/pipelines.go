@@ -268,6 +268,8 @@ type PipelineStatus struct {
 	SavedRows []SavedRows `json:"saved_rows,omitempty"`
 	// Functions has the present work of the functions in steps and targets.
 	Functions []PipelineFunction `json:"functions,omitempty"`
+	// Backlogs has the targets that are behind, or are loading.
+	Backlogs []PipelineBacklog `json:"backlogs,omitempty"`
 	// Replays are the running replays.
 	Replays []Replay `json:"replays,omitempty"`
 	// Comparisons are the running comparisons and repairs.

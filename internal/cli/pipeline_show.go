@@ -219,6 +219,12 @@ func showPipelineStatus(w io.Writer, status *api.PipelineStatus) {
 		say(w, "%s\t%s\t%s\t%s\t%s\t%s\n", withSource(t, t.Table), withTarget(t, string(t.State)),
 			humanize.Comma(t.RowsLoaded), humanize.Comma(t.Changes), behind, lastVerified(t.Proof)+lastChecked(t.RecentCheck))
 	}
+	for _, b := range status.Backlogs {
+		say(w, "backlog: %s: %s\n", b.Target, b.Message)
+		if b.Fix != "" {
+			say(w, "  fix: %s\n", b.Fix)
+		}
+	}
 	showPipelineFunctions(w, status.Functions)
 	showPipelineProblems(w, status.Problems)
 	for _, t := range status.Tables {

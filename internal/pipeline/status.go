@@ -64,7 +64,7 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 		o.reports[member] = report
 	}
 	status, b := o.status(), s.boardOf(name)
-	status.Functions = o.functionLoads()
+	status.Functions, status.Backlogs = o.functionLoads(), o.backlogs(status.Tables)
 	if s.Comparisons != nil {
 		status.Comparisons = s.Comparisons(name)
 	}

@@ -92,6 +92,8 @@ type Live struct {
 	next int
 	ops  map[int]op
 	cuts map[int]func()
+	// meter sums up the time of ops.
+	meter waitMeter
 	// calm is when there last was nothing to do, or something was done: a task stalls when that is long ago.
 	calm time.Time
 	// backlog: the source has more than it gives.
@@ -105,6 +107,8 @@ type Live struct {
 type op struct {
 	on    Wait
 	since time.Time
+	// countsAs replaces on in the meter, unless it is empty.
+	countsAs Wait
 	// code: it is the connector's, which is not trusted to come back.
 	code bool
 }
@@ -160,10 +164,12 @@ func (l *Live) enter(o op) (leave func()) {
 	id := l.next
 	o.since = time.Now()
 	l.ops[id] = o
+	l.meter.update(l.ops, o.since)
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		delete(l.ops, id)
+		l.meter.update(l.ops, time.Now())
 	}
 }
 

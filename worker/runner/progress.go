@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/bottleneck"
 	"github.com/millrace/millrace/internal/pipeline/spread"
 	"github.com/millrace/millrace/internal/telemetry/delay"
 	"github.com/millrace/millrace/internal/telemetry/health"
@@ -58,6 +59,7 @@ type Progress struct {
 	// loadWait is the last reason why a load had to wait, at loadWaitAt.
 	loadWait   *clusterv1.LoadWait
 	loadWaitAt time.Time
+	recent     recentWork
 	// measure measures the lag or a source's details without an attempt. An attempt sets it.
 	measure func(context.Context) error
 	// notices are what the connector warned of when it opened.
@@ -103,7 +105,7 @@ func (p *Progress) Hide(f func(string) string) {
 func (p *Progress) follow(l *Live, stall time.Duration, g *Gate) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.live, p.stall, p.gate = l, stall, g
+	p.live, p.stall, p.gate, p.recent = l, stall, g, recentWork{}
 }
 
 // In counts records read.
@@ -122,6 +124,9 @@ func (p *Progress) Committed(records, bytes int) {
 	defer p.mu.Unlock()
 	if p.live != nil {
 		p.live.moved()
+	}
+	if records > 0 {
+		p.recent.workedAt = time.Now()
 	}
 }
 
@@ -309,6 +314,11 @@ func (p *Progress) Message() *clusterv1.Progress {
 	if p.live != nil {
 		m.Retrying = p.hide(p.live.retries())
 		m.Stall = p.live.stall(p.stall, p.gate.Paused(), m.LagRecords)
+	}
+	if p.live != nil && !p.gate.Paused() {
+		m.RecentWork = p.recent.report(p.live, m)
+	} else {
+		p.recent.history, p.recent.isBehind = bottleneck.History{}, false
 	}
 	if m.Stall != nil {
 		m.Stall.LastRecordUnixMs = p.newest.Load()

@@ -21,6 +21,7 @@ const (
 // one that is stuck. One that does not answer is stuck; one that refuses to is taken to be quiet.
 func (l *loop) watchBacklog(ctx context.Context) error {
 	source, _ := l.task.(connectors.Backlogger)
+	l.Progress.LogBacklog(0)
 	seen, gave, wait := l.polls.Load(), l.gave.Load(), backlogFirst
 	for {
 		select {
@@ -49,9 +50,33 @@ func (l *loop) watchBacklog(ctx context.Context) error {
 				wait = backlogFirst
 			}
 		}
+		l.measureLog(ctx)
 		seen, gave = polls, gives
 		l.Live.Backlog(more)
 	}
+}
+
+// logBacklogger is a source that can measure the unread part of its log.
+type logBacklogger interface {
+	// LogBacklog returns the bytes between a stored offset and the end of the server's log.
+	LogBacklog(ctx context.Context, offset connectors.Offset) (int64, error)
+}
+
+// measureLog reports the unread log of a source that lags, from which the status estimates the time to
+// catch up. The lag itself would not do: it grows until the source has read all of a burst.
+func (l *loop) measureLog(ctx context.Context) {
+	var bytes int64
+	source, canMeasure := l.task.(logBacklogger)
+	if offset := l.lastOffset.Load(); canMeasure && l.Progress.IsBehind() && offset != nil {
+		ctx, cancel := context.WithTimeout(ctx, backlogFirst)
+		defer cancel()
+		measured, err := source.LogBacklog(ctx, *offset)
+		if err != nil { // the last figure stays
+			return
+		}
+		bytes = measured
+	}
+	l.Progress.LogBacklog(bytes)
 }
 
 // silent reports whether the source did not answer at all: its disk hangs, it was stopped, or the network loses what

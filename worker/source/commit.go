@@ -35,6 +35,7 @@ func (l *loop) commit(ctx context.Context) error {
 		l.stored.noted()
 	}
 	for _, o := range l.offsets {
+		l.lastOffset.Store(&o)
 		// I2: only now is everything up to o durable.
 		leave := l.Live.Call(runner.WaitConfirm)
 		err := l.task.Committed(ctx, o)

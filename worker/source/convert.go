@@ -16,7 +16,7 @@ import (
 
 // convert makes a batch's messages. Their drafts share its memory.
 func (l *loop) convert(ctx context.Context, batch *connectors.Batch) (*bundle, error) {
-	defer l.Live.Enter(runner.WaitBroker)() // topics are made on the way
+	defer l.Live.EnterAs(runner.WaitBroker, runner.WaitSource)() // topics are made on the way
 	b := &bundle{}
 	select {
 	case b = <-l.bundles:
@@ -39,6 +39,7 @@ func (l *loop) convert(ctx context.Context, batch *connectors.Batch) (*bundle, e
 		return nil, err
 	}
 	l.Progress.In(len(batch.Records))
+	l.Progress.Read(b.newest)
 	return b, nil
 }
 

@@ -238,6 +238,8 @@ type loop struct {
 	polls   atomic.Uint64 // batches that came
 	gave    atomic.Uint64 // of them, those with records
 	calling atomic.Bool   // a batch waits for the function
+	// lastOffset is the latest committed offset, or nil.
+	lastOffset atomic.Pointer[connectors.Offset]
 	// keylessRows counts the snapshot rows of each table without a key. Owned by poll.
 	keylessRows map[string]uint64
 	// keysChanges and keysLoads are the results of function.NeedsKeys for the current batch.

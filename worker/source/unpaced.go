@@ -26,7 +26,7 @@ func (b *bundle) hasLoadedRows() bool {
 // chargeUnpaced waits for a ticket before the next poll, and counts a batch that had none. The batch
 // must have been enqueued, so that a pause need not wait for it.
 func (l *loop) chargeUnpaced(ctx context.Context, bytes int, out chan<- *bundle) error {
-	defer l.Live.Enter(runner.WaitLimit)()
+	defer l.Live.EnterAs(runner.WaitLimit, runner.WaitSource)()
 	for waited := 0; ; waited++ {
 		mustQueue := l.parking.Backlog() > queueLeadMax && waited < int(queueWaitMax/pipe.AdvanceEvery)
 		if !mustQueue {

@@ -131,6 +131,11 @@ var rules = []rule{
 		why:   "the pace of loads is a pure function, which a simulation runs against slow and distant sinks",
 	},
 	{
+		from:  []string{"internal/pipeline/bottleneck"},
+		allow: []string{"std:cmp", "std:slices", "std:time", "internal/api"},
+		why:   "the limit of a pipeline is a pure function of its tasks' reports",
+	},
+	{
 		from: []string{"..."}, except: []string{"internal/verify/connectorcheck"}, deny: []string{"internal/verify/erase"},
 		why: "I10: only the gate in connectors/internal/follow changes the rows of a pipeline's copy; " +
 			"erase serves the command with which a user repairs the table of a single connector",

@@ -16,6 +16,7 @@ var packageShards = []suite{
 			"internal/host/...": all, "internal/migrate": all, "internal/network/...": all, "internal/node": all,
 			"internal/pipeline": all, "internal/pipeline/guard": all, "internal/pipeline/rewind": all,
 			"internal/pipeline/remask": all, "internal/pipeline/spread": all,
+			"internal/pipeline/pacing": all, "internal/pipeline/bottleneck": all,
 			"internal/telemetry/...": all, "internal/verify/contract": all, "internal/verify/derive": all,
 			"internal/verify/pairing": all, "proto/...": all, "sdk/go/...": all,
 			"connectors": all, "connectors/configdef": all, "connectors/record": all, "connectors/transform/...": all,
@@ -266,7 +267,8 @@ var pipelineShards = []suite{
 		tests: selection{pipelinetest: `
 			TestAdviceWorks TestEachCodeHasAdviceCase TestBlockerIsNamed TestTableStates TestShardRollout
 			TestOutputOfHealthyPipeline TestPlanShowsEventTriggerInSource TestSuspendedTableNamesNoTopic
-			TestStatusAndLogsOfJoins TestSurveyListsTablesBesideAnUnreadableOne TestPlanNamesKeysAndLines`},
+			TestStatusAndLogsOfJoins TestSurveyListsTablesBesideAnUnreadableOne TestPlanNamesKeysAndLines
+			TestStatusNamesTheLimit TestLoadWaitsForATarget`},
 	},
 	{
 		name: "comparisons", subject: "comparisons, checks of recent changes, and their cost",

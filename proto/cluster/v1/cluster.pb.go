@@ -4204,6 +4204,7 @@ type RecentWork struct {
 	BacklogUnit   string                 `protobuf:"bytes,10,opt,name=backlog_unit,json=backlogUnit,proto3" json:"backlog_unit,omitempty"`
 	TrendMs       int64                  `protobuf:"varint,11,opt,name=trend_ms,json=trendMs,proto3" json:"trend_ms,omitempty"`
 	BacklogChange int64                  `protobuf:"varint,12,opt,name=backlog_change,json=backlogChange,proto3" json:"backlog_change,omitempty"`
+	ReadLagMs     int64                  `protobuf:"varint,13,opt,name=read_lag_ms,json=readLagMs,proto3" json:"read_lag_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4318,6 +4319,13 @@ func (x *RecentWork) GetTrendMs() int64 {
 func (x *RecentWork) GetBacklogChange() int64 {
 	if x != nil {
 		return x.BacklogChange
+	}
+	return 0
+}
+
+func (x *RecentWork) GetReadLagMs() int64 {
+	if x != nil {
+		return x.ReadLagMs
 	}
 	return 0
 }
@@ -5425,7 +5433,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"is_stalled\x18\x05 \x01(\bR\tisStalled\x12\x1d\n" +
 	"\n" +
-	"is_reading\x18\x06 \x01(\bR\tisReading\"\xec\x02\n" +
+	"is_reading\x18\x06 \x01(\bR\tisReading\"\x8c\x03\n" +
 	"\n" +
 	"RecentWork\x12\x17\n" +
 	"\aspan_ms\x18\x01 \x01(\x03R\x06spanMs\x12\x1b\n" +
@@ -5441,7 +5449,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\fbacklog_unit\x18\n" +
 	" \x01(\tR\vbacklogUnit\x12\x19\n" +
 	"\btrend_ms\x18\v \x01(\x03R\atrendMs\x12%\n" +
-	"\x0ebacklog_change\x18\f \x01(\x03R\rbacklogChange\"\xc1\x02\n" +
+	"\x0ebacklog_change\x18\f \x01(\x03R\rbacklogChange\x12\x1e\n" +
+	"\vread_lag_ms\x18\r \x01(\x03R\treadLagMs\"\xc1\x02\n" +
 	"\fFunctionLoad\x12\x18\n" +
 	"\abacklog\x18\x01 \x01(\x03R\abacklog\x12&\n" +
 	"\x0fcalls_in_flight\x18\x02 \x01(\x05R\rcallsInFlight\x12N\n" +

@@ -182,11 +182,24 @@ export interface Incident {
   quiet_ms?: number
 }
 
+export interface Backlog {
+  target: string
+  limit: 'source' | 'step' | 'kafka' | 'target'
+  part: string
+  rate_limited?: boolean
+  loading?: boolean
+  trend: 'catching-up' | 'falling-behind' | 'stalled' | 'unknown'
+  catch_up_ms?: number
+  message: string
+  fix?: string
+}
+
 export interface PipelineStatus {
   state: string
   tables: PipelineTable[]
   problems: PipelineProblem[]
   notes: string[]
+  backlogs?: Backlog[]
   incidents?: Incident[]
   functions?: { function: string; step: string; load: FunctionLoad }[]
 }

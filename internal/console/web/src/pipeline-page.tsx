@@ -8,6 +8,7 @@ import { ask, get } from './api.ts'
 import { PipelineFunctions } from './function-load.tsx'
 import { may, me, overview } from './live.ts'
 import { Ago, Answered, attempt, duration, number, question, Table, useAnswer, useEvery } from './parts.tsx'
+import { Backlogs } from './pipeline-backlogs.tsx'
 import { Checks, offersCutover } from './pipeline-check.tsx'
 import { Leftovers, refreshMS, StateBadge } from './pipeline-parts.tsx'
 import { ProblemList } from './pipeline-problems.tsx'
@@ -80,6 +81,7 @@ function Tabs(view: View & { changed: () => void }): JSX.Element {
     overview: (
       <>
         <Route name={name} spec={spec} connectors={withWaitingTables(status.tables, judgedBy(status, connectors))} />
+        {status.backlogs && <Backlogs rows={status.backlogs} />}
         {status.functions && <PipelineFunctions rows={status.functions} />}
         <Tables {...view} />
         <Charts connectors={connectors} />
