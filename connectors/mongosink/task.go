@@ -119,8 +119,9 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 	if len(key) == 0 {
 		return fmt.Errorf("table %s.%s has no primary key, which the mongodb-sink needs for _id", c.Table.Database, c.Table.Name)
 	}
-	name := strings.NewReplacer("${table}", c.Table.Name, "${database}", c.Table.Database, "${topic}", r.Topic)
-	tgt := target{name.Replace(t.v.String(keyDatabase)), t.names.Name(c.Table, r.Topic)}
+	database := tables.Expand(t.v.String(keyDatabase),
+		"${table}", c.Table.Name, "${database}", c.Table.Database, "${topic}", r.Topic)
+	tgt := target{database, t.names.Name(c.Table, r.Topic)}
 	p := t.pendingOf(tgt)
 	own := t.ownID(c.Table, key)
 	if c.Op == record.OpDelete {

@@ -133,7 +133,9 @@ func (t *changeSet) pendingOf(ctx context.Context, name string, src *record.Tabl
 	// Each table had whole batches in its first load. The share keeps a batch of many tables from reserving them all.
 	share := len(t.batch) / (len(t.order) + 1)
 	rows := min(cmp.Or(tgt.Rows, share), share)
-	p := &pending{t: tgt, last: make(map[string]int, rows), changes: make([]sqldb.Change, 0, rows)}
+	p := &pending{
+		t: tgt, last: make(map[string]int, rows), changes: make([]sqldb.Change, 0, rows), previous: make([]int, 0, rows),
+	}
 	t.pending[name] = p
 	t.order = append(t.order, name)
 	return p, nil

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
-	"strings"
 
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
@@ -68,10 +67,10 @@ func (n *Namer) Name(src *record.Table, topic string) string {
 			part = func(name string) string { return name }
 		}
 		format, groups := n.Routes.choose(topic, n.Format, part)
-		n.name = strings.NewReplacer(append(groups,
+		n.name = Expand(format, append(groups,
 			"${table}", part(src.Name), "${database}", part(src.Database),
 			"${catalog}", part(cmp.Or(src.Catalog, src.Database)), "${topic}", topic,
-		)...).Replace(format)
+		)...)
 	}
 	return n.name
 }
