@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
@@ -247,9 +248,11 @@ func (c *crew) submit(ctx context.Context, b *batch, behind int64) error {
 // reuseResults finishes the messages that a pool's version has handled before a stop. It returns
 // the indexes of the others.
 func (c *crew) reuseResults(ctx context.Context, b *batch, indexes []int, p *pool) (rest []int, _ error) {
-	if !c.finished.hasEarlier() {
+	isRow := func(i int) bool { return !tableevent.Is(&b.in[i]) }
+	if !c.finished.hasEarlier() || !slices.ContainsFunc(indexes, isRow) {
 		return indexes, nil
 	}
+	c.finished.emptyTopic(ctx)
 	digest := p.current().Digest
 	for _, i := range indexes {
 		o, ok := c.finished.take(digest, &b.in[i])

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/internal/format/tableevent"
@@ -29,6 +30,8 @@ type finishedCalls struct {
 	topic string
 	// isSerial is true if any call may depend on all earlier ones, through keyed state.
 	isSerial bool
+	// loadedEnd is the offset after the loaded results while the topic still has them, or 0.
+	loadedEnd atomic.Int64
 
 	mu      sync.Mutex // guards the rest
 	results finished.Results
@@ -55,7 +58,9 @@ func loadFinishedCalls(ctx context.Context, d runner.Deps, o *Options) *finished
 		called: map[dispatch.Key]bool{},
 	}
 	err := k.withAdmin(ctx, loadTimeout, func(ctx context.Context, admin *kafka.Admin) error {
-		return k.results.Load(ctx, d.Kafka, admin, k.topic)
+		end, err := k.results.Load(ctx, d.Kafka, admin, k.topic)
+		k.loadedEnd.Store(end)
+		return err
 	})
 	if err != nil && ctx.Err() == nil {
 		d.Logger.Warn("cannot load the step's finished calls; some may be repeated", "topic", k.topic, "err", err)
@@ -77,6 +82,21 @@ func (k *finishedCalls) withAdmin(ctx context.Context, limit time.Duration,
 	return err
 }
 
+// emptyTopic deletes the loaded results from the topic. It must precede take, so that each result
+// serves once. Until then they stay, because a task can fail at its start.
+func (k *finishedCalls) emptyTopic(ctx context.Context) {
+	end := k.loadedEnd.Swap(0)
+	if end == 0 {
+		return
+	}
+	err := k.withAdmin(ctx, saveTimeout, func(ctx context.Context, admin *kafka.Admin) error {
+		return admin.DeleteRecords(ctx, k.topic, map[int32]int64{0: end})
+	})
+	if err != nil {
+		k.deps.Logger.Warn("cannot delete the step's finished calls from their topic", "topic", k.topic, "err", err)
+	}
+}
+
 // save writes the results for the next task, if this one ends during a stop or a pause. After a
 // failure, the function should get another chance.
 func (k *finishedCalls) save(ctx context.Context) {
@@ -85,7 +105,7 @@ func (k *finishedCalls) save(ctx context.Context) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.results.IsEmpty() {
+	if isInTopic := k.loadedEnd.Load() > 0; isInTopic || k.results.IsEmpty() {
 		return
 	}
 	d := &k.deps

@@ -34,6 +34,7 @@ func TestFinishedCallsServeOnlyEqualCalls(t *testing.T) {
 	step := &Options{Program: true}
 	afterStop := func(isPlanned bool, edit func()) *finishedCalls {
 		k := loadFinishedCalls(t.Context(), d, step)
+		k.emptyTopic(t.Context())
 		k.results.ForgetEarlier()
 		k.add("v1", in, []Outcome{{Action: Fail}, {Action: Keep}, {Action: Drop}})
 		d.Gate.Set(isPlanned)
@@ -43,6 +44,7 @@ func TestFinishedCallsServeOnlyEqualCalls(t *testing.T) {
 	}
 	requireActions := func(what string, k *finishedCalls, digest string, in []kafka.Fetched, want ...Action) {
 		t.Helper()
+		k.emptyTopic(t.Context())
 		for i := range in {
 			if o, ok := k.take(digest, &in[i]); ok != (want[i] != 0) || ok && o.Action != want[i] {
 				t.Errorf("%s: message %d has the action %d (%t), want %d", what, i, o.Action, ok, want[i])
@@ -52,6 +54,8 @@ func TestFinishedCallsServeOnlyEqualCalls(t *testing.T) {
 	unchanged := func() {}
 	requireActions("equal calls", afterStop(true, unchanged), "v1", in[1:], Keep, Drop)
 	requireActions("a second start", loadFinishedCalls(t.Context(), d, step), "v1", in[1:], 0, 0)
+	afterStop(true, unchanged)
+	requireActions("after a failed start", loadFinishedCalls(t.Context(), d, step), "v1", in[1:], Keep, Drop)
 	requireActions("behind a repeated call of the key", afterStop(true, unchanged), "v1", in, 0, 0, Drop)
 	requireActions("a failed task", afterStop(false, unchanged), "v1", in[2:], 0)
 	requireActions("another version", afterStop(true, unchanged), "v2", in[2:], 0)

@@ -373,7 +373,7 @@ func (l *loop) run(ctx context.Context) error {
 
 // noteStored lets the steps forget their results, if the target has committed them all.
 func (l *loop) noteStored() {
-	if !l.open.staged && l.flow.isEmpty() {
+	if !l.open.staged && len(l.held) == 0 && l.outbox().len() == 0 {
 		l.function.NoteStored()
 	}
 }

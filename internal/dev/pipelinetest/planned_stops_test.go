@@ -38,6 +38,10 @@ func stepPlaces() []*stepPlace {
 		UPDATE t SET customer_id = i WHERE id = 0; INSERT INTO t VALUES (i); END LOOP; END $$`, stoppedRows/2)
 	return []*stepPlace{
 		{name: "source", steps: `{function: @a, on_slow: wait}`},
+		{ // its messages have several rows
+			name: "mariadb", steps: `{function: @a, on_slow: wait}`,
+			backlog: fmt.Sprintf("INSERT INTO t (id) SELECT seq FROM seq_1_to_%d", stoppedRows),
+		},
 		{name: "load", steps: `{function: @a, on_slow: wait}`, isLoad: true},
 		{
 			name:  "mappings",
@@ -50,6 +54,7 @@ func stepPlaces() []*stepPlace {
 			sum: stoppedRows * (stoppedRows + 1) / 2,
 		},
 		{name: "sink", targetSteps: `{function: @a}`},
+		{name: "files", targetSteps: `{function: @a}`}, // its sink flushes long before it stores
 		{
 			name: "chain", steps: `{function: @a, on_slow: queue}, {function: @b, on_slow: queue}`,
 			targetSteps: `{function: @c}`,
@@ -138,6 +143,10 @@ func TestPlannedStopsRepeatNoCall(t *testing.T) {
 	}
 	for _, p := range places {
 		c.wait(p.name)
+		if p.target.sql == nil {
+			requireTexts(t, p.name, []string{fmt.Sprint(len(p.target.read([]string{"t"})["t"].rows))}, fmt.Sprint(stoppedRows))
+			continue
+		}
 		requireTexts(t, p.name, p.target.sql.texts(t, "SELECT sum(n::int) FROM t"), fmt.Sprint(cmp.Or(p.sum, stoppedRows)))
 	}
 	for name, s := range services {
@@ -149,8 +158,16 @@ func TestPlannedStopsRepeatNoCall(t *testing.T) {
 
 // begin creates the pipeline and its backlog.
 func (p *stepPlace) begin(n node, targets testkit.Postgres) {
-	p.source = postgresDatabase(n.t, "REPLICATION")
-	p.target = sqlTarget(n.t, postgresDatabaseOn(n.t, targets, ""))
+	if p.name == "mariadb" {
+		p.source = sourceServer(n.t, "mariadb")(n.t)
+	} else {
+		p.source = postgresDatabase(n.t, "REPLICATION")
+	}
+	if p.name == "files" {
+		p.target = newTarget(n.t, "files", p.source)
+	} else {
+		p.target = sqlTarget(n.t, postgresDatabaseOn(n.t, targets, ""))
+	}
 	execute(n.t, p.source.db,
 		"CREATE TABLE t (id int PRIMARY KEY, customer_id int DEFAULT 1, n text, pad text DEFAULT repeat('x', 200))")
 	backlog := cmp.Or(p.backlog, fmt.Sprintf("INSERT INTO t SELECT generate_series(1, %d)", stoppedRows))

@@ -37,21 +37,17 @@ func (r *Results) Save(ctx context.Context, producer *kafka.Producer, topic stri
 	return producer.Commit(ctx)
 }
 
-// Load moves the results from a topic into r. A missing topic has none. After an error, r may have
-// some or all of them.
-func (r *Results) Load(ctx context.Context, c kafka.Config, admin *kafka.Admin, topic string) error {
+// Load reads the results from a topic, and returns the offset after them. A missing topic has none.
+// After an error, r may have some of them.
+func (r *Results) Load(ctx context.Context, c kafka.Config, admin *kafka.Admin, topic string) (end int64, _ error) {
 	topics, err := admin.Topics(ctx) // asking for the topic itself could create it, or be refused
 	if err != nil || !slices.Contains(topics, topic) {
-		return err
+		return 0, err
 	}
-	var end int64
 	err = kafka.ReadToEnd(ctx, c, admin, topic, []int32{0}, func(m kafka.Fetched) error {
 		r.restore(m.Value)
 		end = m.Offset + 1
 		return nil
 	})
-	if err != nil || end == 0 {
-		return err
-	}
-	return admin.DeleteRecords(ctx, topic, map[int32]int64{0: end})
+	return end, err
 }
