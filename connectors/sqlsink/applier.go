@@ -128,6 +128,11 @@ func (a *applier) write(ctx context.Context, writes []schedule.Write) error {
 	if err := a.writePipelined(ctx, small); err != nil {
 		return err
 	}
+	a.suspects = large
+	large, err := a.output.writeScripted(ctx, large)
+	if err != nil {
+		return err
+	}
 	for _, p := range large {
 		a.suspects = []*pending{p}
 		if err := a.writeTable(ctx, p); err != nil {

@@ -99,6 +99,51 @@ func TestRoundTripsOfAllKinds(t *testing.T) {
 	})
 }
 
+// Each run of a large batch sends its tables together, too.
+func TestRoundTripsOfRuns(t *testing.T) {
+	const count, rows = 100, 2 * runRecords / 100
+	servers(t, func(t *testing.T, plain server) {
+		for _, c := range []struct {
+			name, key string
+			versions  int
+			config    []string
+		}{
+			{"mirror", "*", 1, nil},
+			{"keyless", "", 1, nil},
+			{"history", "*", 2, []string{tables.TableShape, string(tables.History)}},
+		} {
+			t.Run(c.name, func(t *testing.T) {
+				s, proxy := plain.behindProxy(t)
+				f := newFeed(t, s, c.config...)
+				var all []sourceTable
+				for i := range count {
+					name := fmt.Sprint(c.name, i)
+					all = append(all, declare(name, name, "1 "+c.key+"id int", "2 v int"))
+					f.describe(all[i])
+				}
+				useRuns(f.task, 2, 2)
+				write := func(change func(table sourceTable, id int) *record.ChangeEvent) {
+					b := f.newBatch()
+					for i := range count * rows {
+						b.add(tp0, change(all[i%count], i/count))
+					}
+					f.must(b.flush(b.records))
+				}
+				write(func(table sourceTable, id int) *record.ChangeEvent { return table.insert(id, 0) })
+				proxy.SetDelay(10 * time.Millisecond)
+				proxy.Take()
+				write(func(table sourceTable, id int) *record.ChangeEvent { return table.update(id, 0, id, 1) })
+				requireAtMost(t, count/2, proxy.Take())
+				if reason := f.task.topics.parallel.reported; reason != "" || furtherConnections(f.task) == 0 {
+					t.Errorf("the batch was not written in runs: %s", reason)
+				}
+				s.shows(t, fmt.Sprint("SELECT CONCAT(COUNT(*), ' ', SUM(v)) FROM ", c.name, count-1),
+					fmt.Sprint(c.versions*rows, " ", rows))
+			})
+		}
+	})
+}
+
 // A batch stores the offsets of all its sources together, and one lost partition still fences it (I1).
 func TestRoundTripsOfManySources(t *testing.T) {
 	servers(t, func(t *testing.T, s server) {
