@@ -53,14 +53,42 @@ func (t *offsetTable) claim(tp connectors.TopicPartition, void uint64) sqldb.Cla
 }
 
 func (t *offsetTable) takeOver(ctx context.Context, tp connectors.TopicPartition, void uint64) (int64, error) {
-	next, epoch, err := t.db.Claim(ctx, t.claim(tp, void))
+	stored, err := t.takeOverAll(ctx, map[connectors.TopicPartition]uint64{tp: void})
+	return stored[tp], err
+}
+
+// takeOverAll takes partitions over, and returns their offsets. voids has the sqldb.Claim.Void of each.
+func (t *offsetTable) takeOverAll(
+	ctx context.Context, voids map[connectors.TopicPartition]uint64,
+) (map[connectors.TopicPartition]int64, error) {
+	stored := map[connectors.TopicPartition]int64{}
+	if len(voids) == 0 {
+		return stored, nil
+	}
+	var claims []sqldb.Claim
+	for _, tp := range inLockOrder(voids) {
+		claims = append(claims, t.claim(tp, voids[tp]))
+	}
+	all, err := t.db.ClaimAll(ctx, claims)
 	if err != nil {
-		return 0, t.failure("cannot take over the offsets", err)
+		return nil, t.failure("cannot take over the offsets", err)
 	}
-	if epoch > t.tc.Epoch {
-		return 0, fmt.Errorf("partition %s-%d: %w (the newer task has epoch %d, this task has %d)", tp.Topic, tp.Partition, ErrFenced, epoch, t.tc.Epoch)
+	for i, held := range all {
+		tp := claims[i].Partition
+		if held.Epoch > t.tc.Epoch {
+			return nil, fmt.Errorf("partition %s-%d: %w (the newer task has epoch %d, this task has %d)",
+				tp.Topic, tp.Partition, ErrFenced, held.Epoch, t.tc.Epoch)
+		}
+		stored[tp] = held.Next
 	}
-	return next, nil
+	return stored, nil
+}
+
+// inLockOrder returns the keys of a map in the order in which all tasks lock their offsets.
+func inLockOrder[V any](partitions map[connectors.TopicPartition]V) []connectors.TopicPartition {
+	return slices.SortedFunc(maps.Keys(partitions), func(a, b connectors.TopicPartition) int {
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
 }
 
 // holds reports whether all partitions have the task's epoch and at least these offsets. Unlike
@@ -87,16 +115,16 @@ func (t *offsetTable) settle(ctx context.Context, records []record.Record) error
 		return nil
 	}
 	clear(t.behind)
+	voids := map[connectors.TopicPartition]uint64{}
 	for i := range records {
-		tp := connectors.TopicPartition{Topic: records[i].From(), Partition: records[i].Partition}
-		if _, known := t.behind[tp]; known {
-			continue
-		}
-		next, err := t.takeOver(ctx, tp, 0)
-		if err == nil {
-			err = t.lost(tp, next)
-		}
-		if err != nil {
+		voids[partitionOf(&records[i])] = 0
+	}
+	stored, err := t.takeOverAll(ctx, voids)
+	if err != nil {
+		return err
+	}
+	for tp, next := range stored {
+		if err := t.lost(tp, next); err != nil {
 			return err
 		}
 		t.behind[tp], t.known[tp] = next, next
@@ -122,9 +150,7 @@ func (t *offsetTable) lost(tp connectors.TopicPartition, next int64) error {
 
 // store writes the offsets, in an order that all tasks share.
 func (t *offsetTable) store(ctx context.Context, tx sqldb.Transaction) error {
-	tps := slices.SortedFunc(maps.Keys(t.next), func(a, b connectors.TopicPartition) int {
-		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
+	tps := inLockOrder(t.next)
 	offsets := make([]sqldb.Offset, len(tps))
 	for i, tp := range tps {
 		offsets[i] = sqldb.Offset{Claim: t.claim(tp, 0), Next: t.next[tp]}

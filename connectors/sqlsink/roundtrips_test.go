@@ -154,8 +154,17 @@ func TestRoundTripsOfManySources(t *testing.T) {
 		for i := range 30 {
 			sources = append(sources, connectors.TopicPartition{Topic: fmt.Sprint("source", i)})
 		}
-		_, err := f.task.Offsets(t.Context(), sources)
-		f.must(err)
+		takeOver := func() map[connectors.TopicPartition]int64 {
+			proxy.Take()
+			stored, err := f.task.Offsets(t.Context(), sources)
+			f.must(err)
+			requireAtMost(t, len(sources)/2, proxy.Take())
+			return stored
+		}
+		proxy.SetDelay(10 * time.Millisecond)
+		if stored := takeOver(); len(stored) > 0 {
+			t.Errorf("new partitions have the offsets %v", stored)
+		}
 		write := func(first int) error {
 			var batch []record.Record
 			for i, tp := range sources {
@@ -165,13 +174,17 @@ func TestRoundTripsOfManySources(t *testing.T) {
 			f.must(f.task.Put(t.Context(), batch))
 			return f.task.Flush(t.Context())
 		}
-		proxy.SetDelay(10 * time.Millisecond)
-		proxy.Take()
 		f.must(write(0))
 		if !f.task.HoldsOffsets(t.Context(), f.task.topics.offsets.known) {
 			t.Error("the task does not hold its offsets")
 		}
 		requireAtMost(t, len(sources)/2, proxy.Take())
+		stored := takeOver()
+		for i, tp := range sources {
+			if want := f.offset + 1 - int64(len(sources)-1-i); stored[tp] != want {
+				t.Errorf("%s has offset %d, want %d", tp.Topic, stored[tp], want)
+			}
+		}
 
 		s.exec(t, "UPDATE millrace_offsets SET epoch = epoch + 1 WHERE topic = 'source17'")
 		if f.task.HoldsOffsets(t.Context(), f.task.topics.offsets.known) {
@@ -181,6 +194,9 @@ func TestRoundTripsOfManySources(t *testing.T) {
 			t.Errorf("a write with one lost partition gives %v", err)
 		}
 		s.shows(t, "SELECT COUNT(*) FROM merged", len(sources))
+		if _, err := f.task.Offsets(t.Context(), sources); !errors.Is(err, ErrFenced) {
+			t.Errorf("a take-over with one lost partition gives %v", err)
+		}
 	})
 }
 

@@ -78,17 +78,21 @@ func (t *task) Offsets(
 	ctx context.Context, partitions []connectors.TopicPartition,
 ) (map[connectors.TopicPartition]int64, error) {
 	t.resetStream() // the worker reads again from the committed offsets
-	out := map[connectors.TopicPartition]int64{}
+	voids := map[connectors.TopicPartition]uint64{}
 	for _, tp := range partitions {
-		var void uint64
+		voids[tp] = 0
 		if t.tc.VoidBelow != nil {
-			void = t.tc.VoidBelow(tp)
+			voids[tp] = t.tc.VoidBelow(tp)
 		}
-		next, err := t.topics.offsets.takeOver(ctx, tp, void)
-		if err != nil {
-			return nil, err
-		}
-		if t.topics.offsets.known[tp] = next; next >= 0 {
+	}
+	stored, err := t.topics.offsets.takeOverAll(ctx, voids)
+	if err != nil {
+		return nil, err
+	}
+	out := map[connectors.TopicPartition]int64{}
+	for tp, next := range stored {
+		t.topics.offsets.known[tp] = next
+		if next >= 0 {
 			out[tp] = next
 		}
 	}

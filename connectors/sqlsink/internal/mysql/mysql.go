@@ -357,18 +357,6 @@ func (*mysqlDatabase) ChecksForeignKeys() bool { return false }
 
 func (*mysqlDatabase) ForeignKeyFix() string { return "drop the foreign key" }
 
-func (m *mysqlDatabase) Claim(ctx context.Context, o sqldb.Claim) (next int64, epoch uint64, err error) {
-	table := dialect{}.Quote(o.Table)
-	// Assignments are made from left to right: the offset is judged by the epoch that stored it.
-	_, err = m.db.ExecContext(ctx, "INSERT INTO "+table+" VALUES (?,?,?,-1,?) ON DUPLICATE KEY UPDATE next_offset=IF(epoch<?,-1,next_offset), epoch=GREATEST(epoch, VALUES(epoch))",
-		o.Connector, o.Partition.Topic, o.Partition.Partition, o.Epoch, o.Void)
-	if err != nil {
-		return 0, 0, err
-	}
-	err = m.db.QueryRowContext(ctx, "SELECT next_offset, epoch FROM "+table+" WHERE connector=? AND topic=? AND kpartition=?", o.Connector, o.Partition.Topic, o.Partition.Partition).Scan(&next, &epoch)
-	return next, epoch, err
-}
-
 func (m *mysqlDatabase) Begin(ctx context.Context) (sqldb.Transaction, error) {
 	if m.outdated.Swap(false) {
 		m.db.SetMaxIdleConns(0)

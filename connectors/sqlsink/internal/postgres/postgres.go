@@ -314,18 +314,6 @@ func (p *pgDatabase) Close() error {
 	return p.conn.Close(ctx)
 }
 
-func (p *pgDatabase) Claim(ctx context.Context, o sqldb.Claim) (next int64, epoch uint64, err error) {
-	if err := p.ensure(ctx); err != nil {
-		return 0, 0, err
-	}
-	defer p.rest()
-	table := dialect{}.Quote(o.Table)
-	err = p.conn.QueryRow(ctx, "INSERT INTO "+table+" AS o VALUES ($1,$2,$3,-1,$4) ON CONFLICT (connector, topic, kpartition) DO UPDATE SET "+
-		"next_offset = CASE WHEN o.epoch < $5 THEN -1 ELSE o.next_offset END, epoch = greatest(o.epoch, excluded.epoch) RETURNING next_offset, epoch",
-		o.Connector, o.Partition.Topic, o.Partition.Partition, int64(o.Epoch), int64(o.Void)).Scan(&next, &epoch)
-	return next, epoch, err
-}
-
 func (p *pgDatabase) Begin(ctx context.Context) (sqldb.Transaction, error) {
 	if err := p.ensure(ctx); err != nil {
 		return nil, err

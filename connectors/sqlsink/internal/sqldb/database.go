@@ -43,6 +43,8 @@ type Database interface {
 	// Claim takes a partition's offset over for an epoch, unless a later one has it, and returns both
 	// as they are then. An offset that was stored under an epoch below void counts no more: -1.
 	Claim(ctx context.Context, o Claim) (next int64, epoch uint64, err error)
+	// ClaimAll sends several claims together. It locks their rows in the order of the list.
+	ClaimAll(ctx context.Context, claims []Claim) ([]Held, error)
 	Begin(ctx context.Context) (Transaction, error)
 	// BeginConcurrent begins a transaction that runs beside others of the task, and sees their commits.
 	BeginConcurrent(ctx context.Context) (Transaction, error)

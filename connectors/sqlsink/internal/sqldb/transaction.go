@@ -86,6 +86,12 @@ type Claim struct {
 	Next int64
 }
 
+// Held is the row of an offset after a claim.
+type Held struct {
+	Next  int64
+	Epoch uint64
+}
+
 // Offset is a claim with the offset to store.
 type Offset struct {
 	Claim Claim
