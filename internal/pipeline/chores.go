@@ -34,6 +34,7 @@ func (w *watcher) chores() []supervisor.Chore {
 	var replicas replicaWatch
 	var padded paddingWatch
 	var oldRows oldRowUpgrade
+	var readers readersUpgrade
 	var changed cachedPipeline
 	var sinks spreader
 	keeper := savedKeeper{watcher: w, failed: map[string]time.Time{}}
@@ -68,6 +69,9 @@ func (w *watcher) chores() []supervisor.Chore {
 			}
 			if err := oldRows.run(ctx, w.service, o.Pipeline); err != nil {
 				w.log.Info("cannot let the steps transform old rows yet", "err", err)
+			}
+			if err := readers.run(ctx, w.service, o, time.Now()); err != nil {
+				w.log.Info("cannot let the sources pace their loads yet", "err", err)
 			}
 			if err := w.service.endReplays(ctx, o.Pipeline); err != nil {
 				w.log.Debug("cannot check the progress of a replay", "err", err)

@@ -1,10 +1,12 @@
 package pipeline
 
 import (
+	"context"
 	"maps"
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
@@ -67,4 +69,35 @@ func (m Member) leadFloor() int64 {
 		return lingerLead
 	}
 	return 0
+}
+
+// calmTime is how long a pipeline must have streamed before readersUpgrade restarts its sources.
+const calmTime = 10 * time.Second
+
+// readersUpgrade gives stream.readers to a pipeline of an earlier release. That restarts its sources,
+// so it waits while they have problems or loads: a user may just be skipping a row.
+type readersUpgrade struct {
+	// checked is the last Pipeline.Index that has needed nothing.
+	checked uint64
+	// busyAt is the last time at which the pipeline was not streaming.
+	busyAt time.Time
+}
+
+func (u *readersUpgrade) run(ctx context.Context, s *Service, o observation, now time.Time) error {
+	if o.Index == u.checked || o.Changing() {
+		return nil
+	}
+	if _, lacksReaders := o.WithReaders(); !lacksReaders {
+		u.checked = o.Index
+		return nil
+	}
+	if u.busyAt.IsZero() || o.CutoverRequest != nil || o.status().State != api.PipelineStreaming {
+		u.busyAt = now
+	}
+	if now.Sub(u.busyAt) < calmTime {
+		return nil
+	}
+	return s.ifUnchanged(ctx, o.Pipeline, func() error {
+		return s.cluster.Store(ctx, o.Pipeline, "sources get the routes to their targets")
+	})
 }

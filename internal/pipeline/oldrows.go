@@ -135,8 +135,8 @@ func (p *Pipeline) oldRowsAdvice(tables []string) string {
 	return ""
 }
 
-// oldRowUpgrade gives transform.old.rows, table.step.columns, stream.contracts and stream.readers to
-// a pipeline of an earlier release. Its connectors restart at their offsets.
+// oldRowUpgrade gives transform.old.rows, table.step.columns and stream.contracts to a pipeline of an
+// earlier release. Its connectors restart at their offsets.
 type oldRowUpgrade struct {
 	// checked is the last Pipeline.Index that has needed nothing.
 	checked uint64
@@ -153,7 +153,7 @@ func (u *oldRowUpgrade) run(ctx context.Context, s *Service, p *Pipeline) error 
 		next.Members, changed = d.withContracts(members, layoutOf(p, s.cluster.TopicPrefix()).secret)
 		changed = changed || lackedOldRows || lackedColumns
 	}
-	if _, lacksReaders := p.WithReaders(); !changed && !lacksReaders {
+	if !changed {
 		u.checked = p.Index
 		return nil
 	}
