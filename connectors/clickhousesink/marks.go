@@ -26,10 +26,18 @@ func (ms *markStore) forTask(task int) *markStore {
 	return &other
 }
 
+// partition returns the kpartition of the task's marks. All releases take -2 for the rows of owners.
+func (ms *markStore) partition() int {
+	if ms.task == 0 {
+		return -1
+	}
+	return -100 - ms.task
+}
+
 // isMark selects the task's marks. They are rows of the table of versions, because that table
 // is already replicated where the server has replicas.
 func (ms *markStore) isMark() string {
-	return "connector=" + literal(ms.tc.Connector) + " AND kpartition=" + strconv.Itoa(-1-ms.task)
+	return "connector=" + literal(ms.tc.Connector) + " AND kpartition=" + strconv.Itoa(ms.partition())
 }
 
 // ReadMark implements follow.Marker.
@@ -54,7 +62,7 @@ func (ms *markStore) WriteMark(ctx context.Context, mark int64) error {
 		}
 	}
 	_, err := ms.db.query(ctx, fmt.Sprintf("INSERT INTO %s (connector,topic,kpartition,void,epoch,base) "+
-		"VALUES (%s,'',%d,0,%d,%d)", quote(ms.versions.name), literal(ms.tc.Connector), -1-ms.task, ms.tc.Epoch, mark))
+		"VALUES (%s,'',%d,0,%d,%d)", quote(ms.versions.name), literal(ms.tc.Connector), ms.partition(), ms.tc.Epoch, mark))
 	if err != nil {
 		return fmt.Errorf("cannot write to table %s: %w", ms.versions.name, err)
 	}

@@ -42,7 +42,8 @@ func TestRestoreBehindSpreadTasks(t *testing.T) {
 		must(t, k.ConfirmTarget(t.Context(), true))
 	}
 	write(second)
-	b.sql("ALTER TABLE " + quote(b.editor.versions.name) + " DELETE WHERE kpartition=-2 SETTINGS mutations_sync=2")
+	b.expect("SELECT toString(count()) FROM "+quote(b.editor.versions.name)+" WHERE topic='' AND "+isOwnerRow, "0")
+	b.sql("ALTER TABLE " + quote(b.editor.versions.name) + " DELETE WHERE kpartition=-101 SETTINGS mutations_sync=2")
 	write(b.task)
 	write(b.task)
 	for name, k := range map[string]*task{"that task": second, "a single task": b.admin.sink(t, b.tc)} {
