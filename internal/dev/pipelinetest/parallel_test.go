@@ -32,13 +32,34 @@ const transfers = `DO $$DECLARE a int; b int; seat_a int; seat_b int; BEGIN FOR 
 func TestParallelWritesKeepTheSum(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
+	for _, kind := range []string{"postgres", "mariadb"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			keepSumThroughFaults(t, kind)
+		})
+	}
+}
+
+// slowDown adds a second unique index, and lets each write wait as for a cold page. In MariaDB only a
+// trigger can wait. The sink would find it at the table's next event, so removeTrigger drops it.
+func slowDown(t *testing.T, target *database) (removeTrigger func()) {
+	execute(t, target.db, "CREATE UNIQUE INDEX seats ON accounts (seat)")
+	if target.isPostgres() {
+		execute(t, target.db, "CREATE FUNCTION cold(int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS "+
+			"'BEGIN RETURN $1 = 0 OR pg_sleep(0.001) IS NOT NULL; END'; CREATE INDEX ON accounts (cold(amount))")
+		return func() {}
+	}
+	execute(t, target.db, "CREATE TRIGGER cold BEFORE UPDATE ON accounts FOR EACH ROW SET @cold = SLEEP(0.002)")
+	return func() { execute(t, target.db, "DROP TRIGGER cold") }
+}
+
+func keepSumThroughFaults(t *testing.T, kind string) {
 	c := startSplitCluster(t, 1, "a", "b")
+	c.tg = newTarget(t, kind, c.source)
 	c.write("CREATE TABLE accounts (id int PRIMARY KEY, amount int, seat int UNIQUE)",
 		"INSERT INTO accounts SELECT n, 0, n FROM generate_series(0, 4999) n")
 	c.startCopy("", `every: "off"`)
-	execute(t, c.tg.sql.db, "CREATE UNIQUE INDEX ON accounts (seat); "+
-		"CREATE FUNCTION cold(int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS "+
-		"'BEGIN RETURN $1 = 0 OR pg_sleep(0.001) IS NOT NULL; END'; CREATE INDEX ON accounts (cold(amount))")
+	removeTrigger := slowDown(t, c.tg.sql)
 	observer := observeAccounts(t, c.tg.sql)
 	for _, fault := range []struct {
 		name  string
@@ -61,10 +82,11 @@ func TestParallelWritesKeepTheSum(t *testing.T) {
 		}},
 		{"deadlock", func() { // the application or the sink gives way
 			for range 3 {
-				_, _ = c.tg.sql.db.ExecContext(t.Context(), "SELECT FROM accounts ORDER BY id DESC FOR UPDATE")
+				_, _ = c.tg.sql.db.ExecContext(t.Context(), "SELECT id FROM accounts ORDER BY id DESC FOR UPDATE")
 			}
 		}},
 		{"migration", func() {
+			removeTrigger()
 			c.write("ALTER TABLE accounts ADD note text DEFAULT 'new'", transfers)
 		}},
 	} {
@@ -107,8 +129,11 @@ type accountObserver struct{ writers, writersMax atomic.Int64 }
 
 // observeAccounts fails the test if the accounts ever have another sum than 0.
 func observeAccounts(t *testing.T, target *database) *accountObserver {
-	const query = `SELECT (SELECT sum(amount) FROM accounts), count(*) FROM pg_stat_activity
-		WHERE datname = current_database() AND application_name = 'millrace' AND backend_xid IS NOT NULL`
+	writers := "information_schema.processlist WHERE db = database() AND state = 'User sleep'"
+	if target.isPostgres() {
+		writers = "pg_stat_activity WHERE datname = current_database() AND wait_event = 'PgSleep'"
+	}
+	query := "SELECT (SELECT sum(amount) FROM accounts), count(*) FROM " + writers
 	o := &accountObserver{}
 	ctx, stop := context.WithCancel(t.Context())
 	var reading sync.WaitGroup
