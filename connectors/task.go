@@ -45,7 +45,7 @@ type TaskContext struct {
 	MissedDeletes func(map[string]int64)
 	// Notes is what a sink may keep of its own over restarts, for a target that can't be asked what it has had. nil: nothing.
 	Notes Notes
-	// SingleTask receives the calls of RequireSingleTask, which tasks make instead. It may be nil.
+	// SingleTask implements RequireSingleTask. Tasks call that method, because this field may be nil.
 	SingleTask func(ctx context.Context) error
 }
 

@@ -69,7 +69,7 @@ func (p *parallel) useForStream() {
 type progress struct {
 	// next is the position of the first record that is not committed.
 	next int
-	// hasFailed means that a plan has not ended. The records before failedEnd need the task's own
+	// hasFailed means that a plan has ended early. The records before failedEnd need the task's own
 	// transaction, which finds the cause.
 	hasFailed bool
 	failedEnd int
@@ -84,7 +84,8 @@ func (p *parallel) commitRuns(ctx context.Context, work *pendingBatch, from int)
 		if len(plan.Runs) == 0 {
 			break
 		}
-		if err := p.writer.look(ctx); err != nil { // once, and not in each run
+		// The appliers copy the writer, so each would read the foreign keys again.
+		if err := p.writer.look(ctx); err != nil {
 			p.planner.Fail(plan, time.Now())
 			break // the task's own transaction meets a lasting error again
 		}

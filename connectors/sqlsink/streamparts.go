@@ -20,7 +20,7 @@ const orderedRecordsMin = 100
 type commitPoints map[connectors.TopicPartition][]int64
 
 // batchParts commits a stream's batch part by part. Runs write most parts over several connections.
-// The task's own transaction writes those with a cascade or an error, and all that runs cannot speed up.
+// The task's own transaction writes a part with a cascade or an error, or if runs would be no faster.
 type batchParts struct {
 	*stream
 	// whole finds the ends of the source's transactions.
@@ -62,7 +62,7 @@ func (s *stream) endsTransaction(position int) bool {
 	return i < len(seams) && (home(position) != home(position-1) || seams[i] < s.changes.batch[position].Offset)
 }
 
-// commitNext commits some of the remaining records, or learns why runs cannot.
+// commitNext commits some of the remaining records. It commits none if the planner must choose other runs.
 func (b *batchParts) commitNext(ctx context.Context) error {
 	end := b.whole.End
 	all, err := b.take(ctx, end, !b.parallel.planner.IsFast(time.Now()))

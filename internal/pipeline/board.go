@@ -28,6 +28,8 @@ type board struct {
 	warnings [choreCount][]api.PipelineProblem
 	// replicaNotes name the topics with too few replicas.
 	replicaNotes []string
+	// keptNotes are those of the tasks that the leader has replaced.
+	keptNotes []string
 	// recent has the checks of changed keys of all copies.
 	recent map[control.ID]control.Recent
 	// retained has the bytes of log that servers keep for the sources that do not run.
@@ -103,6 +105,19 @@ func (b *board) setOverdue(tasks []control.Task)    { b.locked(func() { b.overdu
 func (b *board) setRetained(bytes map[string]int64) { b.locked(func() { b.retained = bytes }) }
 
 func (b *board) setReplicaNotes(notes []string) { b.locked(func() { b.replicaNotes = notes }) }
+
+// keptNotesMax bounds the notes of former tasks.
+const keptNotesMax = 10
+
+// keepNotes keeps the notes of tasks in the status after their end.
+func (b *board) keepNotes(notes []string, ended time.Time) {
+	b.locked(func() {
+		for _, note := range notes {
+			b.keptNotes = append(b.keptNotes, note+" (that task ended at "+ended.UTC().Format(time.DateTime)+" UTC)")
+		}
+		b.keptNotes = b.keptNotes[max(0, len(b.keptNotes)-keptNotesMax):]
+	})
+}
 
 func (b *board) warningsOf(of chore) (list []api.PipelineProblem) {
 	b.locked(func() { list = b.warnings[of] })

@@ -36,7 +36,7 @@ func (w *watcher) chores() []supervisor.Chore {
 	var oldRows oldRowUpgrade
 	var readers readersUpgrade
 	var changed cachedPipeline
-	var sinks spreader
+	sinks := spreader{board: w.board}
 	keeper := savedKeeper{watcher: w, failed: map[string]time.Time{}}
 	observed := func(run func(context.Context, *supervisor.Supervisor, observation)) supervisor.Chore {
 		var cached cachedPipeline

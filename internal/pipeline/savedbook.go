@@ -211,8 +211,8 @@ func (o observation) savedReport(sink Member) (report guard.Report, isComplete b
 	if len(tasks) == 0 {
 		return report, false
 	}
-	first := tasks[0] // the others only help with loads
-	isComplete = o.runs(sink) && len(first.Tables) > 0 && len(first.Markers) > 0
+	first := tasks[0] // only a single task changes saved rows, so the others have no newer report
+	isComplete = o.runs(sink) && len(o.reportedTables(sink)) > 0 && len(first.Markers) > 0
 	if text := first.Detail[guard.ReportDetail]; text != "" && json.Unmarshal([]byte(text), &report) != nil {
 		return guard.Report{}, false
 	}

@@ -138,9 +138,9 @@ func (h *history) followMasks(o observation, now time.Time) {
 
 // streamsAll reports whether a sink runs, and neither loads nor holds one of some tables.
 func (o observation) streamsAll(sink Member, patterns []string) bool {
-	matches, tasks := matcher(patterns...), o.reports[sink.Name].Tasks
+	matches, tables := matcher(patterns...), o.reportedTables(sink)
 	isBehind := func(t api.TableProgress) bool { return t.State != api.TableStreaming && matches(t.Table) }
-	return o.runs(sink) && len(tasks) > 0 && len(tasks[0].Tables) > 0 && !slices.ContainsFunc(tasks[0].Tables, isBehind)
+	return o.runs(sink) && len(tables) > 0 && !slices.ContainsFunc(tables, isBehind)
 }
 
 // isMaskedSince reports whether an edit has added a mask for a copy after a time.

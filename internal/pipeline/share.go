@@ -105,6 +105,10 @@ func (o observation) showsChangedValues(m Member) bool {
 			}
 		}
 	}
+	return o.hasRoundedValues(m)
+}
+
+func (o observation) hasRoundedValues(m Member) bool {
 	return slices.ContainsFunc(o.reports[m.Name].Problems, func(p health.Problem) bool {
 		return p.Code == connectors.CodeValuesChanged
 	})

@@ -337,7 +337,7 @@ var managedKeys = settings{
 	config.Name: "", config.ConnectorClass: "", config.TasksMax: "", config.Topics: "", config.TopicsRegex: "",
 	config.GroupOverride: "", connectors.StreamTopicKey: "", connectors.TableEventsKey: "",
 	connectors.PausedTablesKey: "paused", connectors.ReloadRequestsKey: "", config.StreamTables: "tables",
-	config.StreamLate:            "", config.StreamEvents: "", config.ParkSecret: "", config.ParkSteps: "on_error",
+	config.StreamLate: "", config.StreamEvents: "", config.ParkSecret: "", config.ParkSteps: "on_error",
 	transform.OrderBy: "order_by", transform.OnSlow: "on_slow", config.ParkRows: "on_error",
 	transform.Transactions: "per", config.StreamWholeTables: "", config.StreamStep: "",
 }

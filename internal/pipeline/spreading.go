@@ -17,6 +17,7 @@ import (
 // spreader changes the number of tasks of the targets that have several sources. As with a shared
 // load, the further tasks are not a part of the spec, and any change of the pipeline removes them.
 type spreader struct {
+	board *board
 	// policies are by the name of the sink.
 	policies map[string]*spread.Policy
 }
@@ -47,6 +48,7 @@ func (s *spreader) run(ctx context.Context, service *Service, o observation) err
 	}
 	for name, tasks := range wanted {
 		policies[name].Note(tasks, time.Now())
+		s.board.keepNotes(o.replacedValues(o.member(name)), time.Now())
 	}
 	return nil
 }
@@ -55,12 +57,24 @@ func (o observation) spreadFacts(sink Member, workers int) spread.Facts {
 	tasks, _ := strconv.Atoi(sink.Config[config.TasksMax]) // a single task has none
 	facts := spread.Facts{
 		Sources: len(sink.inputs()), Workers: workers, Tasks: max(tasks, 1),
-		Runs: o.runs(sink) && !o.Changing() && !o.CutOver && !o.showsChangedValues(sink),
+		Runs: o.runs(sink) && !o.Changing() && !o.CutOver && !o.hasRoundedValues(sink),
 	}
 	for _, task := range o.reports[sink.Name].Tasks {
 		facts.Reports = append(facts.Reports, spread.Report(task.Detail[spread.Detail]))
 	}
 	return facts
+}
+
+// reportedTables returns the tables of all tasks of a sink. It returns none while a spread task has
+// yet to report, so that no caller takes a part for the whole.
+func (o observation) reportedTables(sink Member) (tables []api.TableProgress) {
+	for _, task := range o.reports[sink.Name].Tasks {
+		if sink.hasSeveralSources() && len(task.Tables)+len(task.Markers) == 0 {
+			return nil
+		}
+		tables = append(tables, task.Tables...)
+	}
+	return tables
 }
 
 func (m Member) hasSeveralSources() bool { return m.Role == api.RoleTarget && len(m.inputs()) > 1 }

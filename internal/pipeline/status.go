@@ -77,7 +77,7 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 			status.Notes = append(status.Notes, note)
 		}
 	}
-	b.locked(func() { status.Notes = append(status.Notes, b.replicaNotes...) })
+	b.locked(func() { status.Notes = append(append(status.Notes, b.keptNotes...), b.replicaNotes...) })
 	b.showRecentChecks(status.Tables, p.recordSources())
 	showWarnings(status, o.rewriteWarnings(b.allWarnings()))
 	status.Incidents, status.SavedRows = b.incidents(), s.savedBookOf(name).show(p)

@@ -88,7 +88,7 @@ func (s *Service) awaitTables(ctx context.Context, p *Pipeline) observation {
 	defer cancel()
 	for {
 		o := s.observe(p)
-		silent := func(m Member) bool { return len(o.reports[m.Name].Tasks[0].Tables) == 0 }
+		silent := func(m Member) bool { return len(o.reportedTables(m)) == 0 }
 		if o.allRun() && !slices.ContainsFunc(o.With(api.RoleTarget), silent) || o.status().State == api.PipelineFailed ||
 			o.isPaused() || backoff.Sleep(ctx, syncPoll) != nil {
 			return o

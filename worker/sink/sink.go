@@ -248,7 +248,7 @@ type loop struct {
 	loadAcks loadAcks
 	flow     *flow    // nil: the sink makes no calls
 	courier  *courier // nil: the sink is no target of events, or runs a function
-	// spreading is that of the sources over several tasks.
+	// spreading tells the leader whether the sink needs a single task.
 	spreading *spreading
 	// transactions takes the place of flow if the function gets whole transactions.
 	transactions *transactionFlow

@@ -20,8 +20,10 @@ type spreading struct {
 	deps runner.Deps
 	// isSpread means that other tasks read other sources, and maySpread that the sink allows that.
 	isSpread, maySpread bool
-	// requiredAt is when the task has last needed to be the only one, in Unix ns.
-	requiredAt atomic.Int64
+	// wasRequired means that the task has needed to be the only one during the present input.
+	// calmSince is the end of the last such input, and belongs to the loop.
+	wasRequired atomic.Bool
+	calmSince   time.Time
 }
 
 func hasSeveralSources(d runner.Deps) bool { return d.Pipeline != "" && len(d.Settings.Topics) > 1 }
@@ -30,9 +32,8 @@ func hasSeveralSources(d runner.Deps) bool { return d.Pipeline != "" && len(d.Se
 func newSpreading(d runner.Deps, task connectors.SinkTask, hasSteps bool) *spreading {
 	_, spreads := task.(sourceSpreader)
 	isAllowed := d.Config[connectors.StreamParallelKey] == "true" && d.Config[config.MaxRecordsPerSecond] == ""
-	s := &spreading{deps: d, isSpread: hasSeveralSources(d) && d.Tasks > 1}
+	s := &spreading{deps: d, isSpread: hasSeveralSources(d) && d.Tasks > 1, calmSince: time.Now()}
 	s.maySpread = hasSeveralSources(d) && spreads && isAllowed && !hasSteps
-	s.requiredAt.Store(time.Now().UnixNano())
 	d.Progress.Spread("")
 	return s
 }
@@ -40,7 +41,7 @@ func newSpreading(d runner.Deps, task connectors.SinkTask, hasSteps bool) *sprea
 // requireSingleTask implements TaskContext.SingleTask.
 func (s *spreading) requireSingleTask(ctx context.Context) error {
 	if !s.isSpread {
-		s.requiredAt.Store(time.Now().UnixNano())
+		s.wasRequired.Store(true)
 		s.deps.Progress.Spread("")
 		return nil
 	}
@@ -62,9 +63,12 @@ func (s *spreading) tend(ctx context.Context, tables *catalog, isStaged bool) er
 			return s.requireSingleTask(ctx)
 		}
 	}
-	switch isCalm := time.Since(time.Unix(0, s.requiredAt.Load())) >= spread.Calm; {
+	if s.wasRequired.Swap(false) {
+		s.calmSince = time.Now()
+	}
+	switch {
 	case s.isSpread:
-	case isCalm && !isStaged:
+	case time.Since(s.calmSince) >= spread.Calm && !isStaged:
 		s.deps.Progress.Spread(spread.Ready)
 	default:
 		s.deps.Progress.Spread("")

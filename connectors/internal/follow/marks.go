@@ -136,7 +136,8 @@ func (f *Follower) loadMarks(ctx context.Context) error {
 	}
 	m.saved, m.written = notes[marksNoteOf(f.tc.Task)], len(f.states) > 0
 	m.noted, m.others = f.parseMarks(m.saved), map[int]int64{}
-	m.noted.Tables = f.parseMarks(notes[marksNote]).Tables // only events change the tables, and task 0 notes that
+	// The note of another task may still have tables that an event has emptied since.
+	m.noted.Tables = f.parseMarks(notes[marksNote]).Tables
 	m.noted.Epoch = f.tc.Epoch
 	for name, value := range notes {
 		task, err := strconv.Atoi(strings.TrimPrefix(name, marksNote+"/"))

@@ -46,8 +46,8 @@ func OwnerOf(tc connectors.TaskContext) Owner {
 	return Owner{task: binary.BigEndian.Uint64(sum[:]) >> 2, epoch: tc.Epoch, log: tc.Logger}
 }
 
-// Replaced returns the owners in whose name a task ends older sessions. The single task of a sink with
-// several sources also replaces the tasks over which these may have been spread.
+// Replaced returns an owner for each task number whose older sessions a task must end. That is its own
+// number. The single task of a sink with several sources also replaces all spread tasks.
 func Replaced(tc connectors.TaskContext) []Owner {
 	owners := []Owner{OwnerOf(tc)}
 	if tc.Tasks == 1 && tc.Config[connectors.StreamParallelKey] != "" {

@@ -22,7 +22,8 @@ func startShards(t *testing.T, kind string) shardRun {
 	var sources []string
 	for i := range 3 {
 		shard := postgresDatabase(t, "REPLICATION")
-		execute(t, shard.db, "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t SELECT generate_series(1, 50), 0")
+		execute(t, shard.db, "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t SELECT generate_series(1, 50), 0; "+
+			"CREATE TABLE other (id int PRIMARY KEY)")
 		r.shards, sources = append(r.shards, shard), append(sources, fmt.Sprintf("{name: s%d, url: %q}", i, shard.url()))
 	}
 	r.apply(fmt.Sprintf("{pipeline: copy, shard_column: shard, sources: [%s], targets: [{url: %q}], verify: {every: 'off'}}",
@@ -50,8 +51,9 @@ func (r shardRun) requireShards() {
 	r.t.Helper()
 	r.wait("copy")
 	for i, shard := range r.shards {
-		original := readSQL(r.t, shard, []string{"t"})["t"]
-		check(r.t, compare(shard.tables(r.t)[0], original, content{rows: r.rowsOfShard(i)}, r.tg.mappings))
+		original, tables := readSQL(r.t, shard, []string{"t"})["t"], shard.tables(r.t)
+		isMerged := func(tbl table) bool { return tbl.name == "t" }
+		check(r.t, compare(tables[slices.IndexFunc(tables, isMerged)], original, content{rows: r.rowsOfShard(i)}, r.tg.mappings))
 	}
 }
 
@@ -88,6 +90,9 @@ func TestShardsSpreadOverTasks(t *testing.T) {
 			if status := r.parsedStatus(); len(status.Problems) > 0 {
 				t.Errorf("the status has problems:\n%s", r.status())
 			}
+			if out := output(t, r.pipeline("delete", "copy", "--clean")); strings.Contains(string(out), "cannot") {
+				t.Errorf("the deletion has left something:\n%s", out)
+			}
 		})
 	}
 }
@@ -118,4 +123,24 @@ func TestSlowShardDelaysOnlyItself(t *testing.T) {
 	check(t, frozen.Signal(syscall.SIGCONT))
 	r.writeAll("UPDATE t SET v = v + 1")
 	r.requireShards()
+}
+
+// The status has each finding once, and keeps the counts of replaced values when the tasks change.
+func TestStatusOfSpreadTasks(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	r := startShards(t, "mariadb")
+	execute(t, r.tg.sql.db, "CREATE TRIGGER mark BEFORE INSERT ON t FOR EACH ROW SET NEW.v = NEW.v")
+	r.writeAll("ALTER TABLE t ADD at timestamp")
+	execute(t, r.shards[0].db, "UPDATE t SET at = 'infinity' WHERE id = 1")
+	const replaced = "replaced since the task started: 1"
+	r.awaitStatus("copy", replaced)
+	problems := len(r.parsedStatus().Problems)
+	r.awaitSpread()
+	r.writeAll("UPDATE t SET v = 1 WHERE id = 2")
+	r.await("the changes arrive", func() bool { return r.tg.sql.answer(t, "SELECT SUM(v) FROM t") == "3" })
+	r.awaitStatus("copy", replaced)
+	if now := len(r.parsedStatus().Problems); now != problems || now == 0 {
+		t.Errorf("the single task had %d problems, and now the status is:\n%s", problems, r.status())
+	}
 }

@@ -232,7 +232,9 @@ var pipelineShards = []suite{
 	{
 		name: "parallel", subject: "many connections to a target, and shards over several tasks",
 		tests: selection{
-			pipelinetest: "TestParallelWritesKeepTheSum TestShardsSpreadOverTasks TestSlowShardDelaysOnlyItself",
+			pipelinetest: `
+				TestParallelWritesKeepTheSum TestShardsSpreadOverTasks TestSlowShardDelaysOnlyItself
+				TestStatusOfSpreadTasks`,
 		},
 	},
 	{

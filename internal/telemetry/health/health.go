@@ -93,8 +93,16 @@ func Judge(c Connector) (list []Problem) {
 	if c.Stopped {
 		return nil
 	}
+	// Each task of a pipeline's sink reports the findings of all copies.
+	finders := map[Problem]int32{}
 	for _, u := range c.Units {
 		for _, p := range slices.Concat(c.judgeState(u), c.judgeOutput(u)) {
+			if task, isKnown := finders[p]; isKnown && task != u.Task {
+				continue
+			}
+			if p.Kind == Finding && c.Pipeline != "" {
+				finders[p] = u.Task
+			}
 			p.Connector, p.Task = c.Name, u.Task
 			list = append(list, p)
 		}

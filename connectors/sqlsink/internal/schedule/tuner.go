@@ -184,7 +184,7 @@ func (t *Tuner) Collide(plan Plan, failed int, now time.Time) Remedy {
 	if run.From-plan.Runs[0].From >= shortRunRecords {
 		t.collisions = 0
 	}
-	if t.collisions > failuresMax {
+	if t.collisions > failuresMax { // KeepOrder has not helped
 		t.Fail(plan, now)
 	}
 	if t.collisions >= failuresMax {
