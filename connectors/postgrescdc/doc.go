@@ -13,7 +13,8 @@
 // theirs. Offsets have Debezium's names. The slot is told of a commit when the offset behind it is durable, and not before: within a
 // transaction the server keeps all of it. (I2, I3)
 //
-// The snapshot (connectors/internal/cdc/snapshot) takes no lock. A chunk (rows by primary key, or by ctid: storage.go) is registered with the stream, read once all transactions that the stream has
+// The snapshot (connectors/internal/cdc/snapshot) takes no lock. A chunk (rows by key, or by ctid:
+// storage.go) is registered with the stream, read once all transactions that the stream has
 // emitted are visible to its snapshot, and emitted when the stream has passed the log's end of after the read, without the rows that the
 // stream touched meanwhile (I4). Each chunk carries its progress. A table without a key is read as of the consistent point of a temporary
 // slot, while the stream stands still there; killed in the middle, it is read again.

@@ -169,9 +169,9 @@ func captureKeys() []configdef.Key {
 		{
 			Name: keyReadOrder, Type: configdef.String, Default: "auto", OneOf: []string{"auto", "key"},
 			Group: cdc.GroupSnapshot,
-			Doc: "Order in which the snapshot reads a table. auto: by ctid if neighbouring keys lie in different pages, " +
-				"as random UUIDs do. key: always by key, which then costs a page for each row, but gives the target " +
-				"sorted rows.",
+			Doc: "Order in which the snapshot reads a table. auto: by ctid if neighbouring keys lie in " +
+				"different pages, as random UUIDs do. key: always by key, which then costs a page for each row, " +
+				"but gives the target sorted rows.",
 		},
 		cdc.ThreadsKey,
 		cdc.ChunkRowsKey,

@@ -118,7 +118,8 @@ func (c *snapshotConn) Storage(ctx context.Context, r *reader) (*snapshot.Storag
 	}
 	stored := *r
 	for _, row := range rows {
-		stored.heaps = append(stored.heaps, heap{name: row[0], oid: oidOf(row[1]), file: oidOf(row[2]), pages: atoi(row[3])})
+		h := heap{name: row[0], oid: oidOf(row[1]), file: oidOf(row[2]), pages: atoi(row[3])}
+		stored.heaps = append(stored.heaps, h)
 	}
 	return &snapshot.Storage[*reader]{Of: &stored, Has: func(literal string) bool {
 		_, index := stored.heaps.find(literal)
@@ -154,7 +155,8 @@ func (c *snapshotConn) IsScattered(ctx context.Context, r *reader) (bool, error)
 		start := address{page: uint32(largest.pages * (2*place + 1) / (2 * probePlaces))}
 		probes = append(probes, fmt.Sprintf(`SELECT
 			(SELECT count(DISTINCT (ctid::text::point)[0]) FROM (SELECT ctid FROM ONLY %[1]s
-				WHERE (%[2]s) >= (SELECT %[2]s FROM ONLY %[1]s WHERE ctid > %[3]s LIMIT 1) ORDER BY %[2]s LIMIT %[4]d) k),
+				WHERE (%[2]s) >= (SELECT %[2]s FROM ONLY %[1]s WHERE ctid > %[3]s LIMIT 1)
+				ORDER BY %[2]s LIMIT %[4]d) k),
 			(SELECT count(DISTINCT (ctid::text::point)[0]) FROM (SELECT ctid FROM ONLY %[1]s
 				WHERE ctid > %[3]s LIMIT %[4]d) s)`, largest.name, r.comparedKey(), start.tid(), probeRows))
 	}

@@ -66,7 +66,8 @@ func (r *loadedCopy) apply(s step) {
 		if _, big, known := strings.Cut(r.rows[e.Key], "|big="); lacks && known {
 			e.After = row + "|big=" + big
 		}
-		if r.rows[e.Key] = e.After; e.Op == "delete" {
+		r.rows[e.Key] = e.After
+		if e.Op == "delete" {
 			delete(r.rows, e.Key)
 		}
 	}
@@ -143,7 +144,9 @@ func TestOrderOfReads(t *testing.T) {
 		"partitions":                 {table: threeHeaps, want: "storage"},
 		"ascending key":              {key: "lpad(i::text, 9, '0')", want: "key"},
 		"descending key":             {key: "lpad((99999-i)::text, 9, '0')", setup: "ANALYZE a", want: "key"},
-		"random second column":       {setup: "ALTER TABLE a DROP CONSTRAINT a_pkey, ADD PRIMARY KEY (pad, id)", want: "storage"},
+		"random second column": {
+			setup: "ALTER TABLE a DROP CONSTRAINT a_pkey, ADD PRIMARY KEY (pad, id)", want: "storage",
+		},
 		"row filter": {
 			setup: "CREATE PUBLICATION p FOR TABLE a WHERE (id<'8'), z", where: "id<'8'",
 			config: []string{keyPublication, "p", keyAutocreate, "disabled"}, want: "storage",
@@ -160,7 +163,8 @@ func TestOrderOfReads(t *testing.T) {
 			fillScattered(run, cmp.Or(x.key, randomKey))
 			run(cmp.Or(x.setup, "SELECT"))
 			r := newLoadedCopy()
-			task := open(t, scatteredConfig(srv, dbName, append(x.config, "message.key.columns", "public.a:id")...), nil)
+			cfg := scatteredConfig(srv, dbName, append(x.config, "message.key.columns", "public.a:id")...)
+			task := open(t, cfg, nil)
 			r.finish(t, task, db, cmp.Or(x.where, "true"))
 			if len(r.orders) != 1 || !r.orders[x.want] || r.reads != len(r.rows) {
 				t.Errorf("%d reads of %d rows, in the orders %v", r.reads, len(r.rows), r.orders)
@@ -182,7 +186,8 @@ func TestOrderWithColumnPrivileges(t *testing.T) {
 	fillScattered(run, randomKey)
 	run("GRANT SELECT (id, n, pad, big) ON a TO "+user, "GRANT SELECT ON z TO "+user,
 		"CREATE PUBLICATION p FOR TABLE a, z WITH (publish_via_partition_root)")
-	cfg := scatteredConfig(srv, name, keyUser, user, keyPassword, "reader", keyPublication, "p", keyAutocreate, "disabled")
+	cfg := scatteredConfig(srv, name, keyUser, user, keyPassword, "reader",
+		keyPublication, "p", keyAutocreate, "disabled")
 	r := newLoadedCopy()
 	r.finish(t, open(t, cfg, nil), db, "true")
 	if r.orders["storage"] {
@@ -242,8 +247,10 @@ func TestRowsMoveDuringLoad(t *testing.T) {
 				"INSERT INTO a SELECT md5(id), n+1000, pad, big, big||'x' FROM a WHERE n>7000 AND big IS NOT NULL",
 			events: []string{"UPDATE a SET n=n WHERE n>8000; ALTER TABLE a DROP extra"},
 		},
-		"partitions":             {table: threeHeaps, events: []string{moveUnread, moveUnread}, restart: true},
-		"rewrite of a partition": {table: threeHeaps, events: []string{"CREATE INDEX i ON a1 (n DESC); CLUSTER a1 USING i"}},
+		"partitions": {table: threeHeaps, events: []string{moveUnread, moveUnread}, restart: true},
+		"rewrite of a partition": {
+			table: threeHeaps, events: []string{"CREATE INDEX i ON a1 (n DESC); CLUSTER a1 USING i"},
+		},
 		"new partition": {table: threeHeaps, restart: true, events: []string{
 			"CREATE TABLE a3 PARTITION OF a FOR VALUES FROM ('x') TO ('y'); UPDATE a SET id='x'||id WHERE n>7000",
 		}},

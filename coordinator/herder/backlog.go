@@ -22,6 +22,7 @@ func loadWaitOf(w *clusterv1.LoadWait) *api.LoadWait {
 		return nil
 	}
 	return &api.LoadWait{
-		Sink: w.Sink, LeadBytes: w.LeadBytes, Full: w.IsFull, Reader: w.Reader, Reading: w.IsReading, Stalled: w.IsStalled,
+		Sink: w.Sink, LeadBytes: w.LeadBytes, Full: w.IsFull,
+		Reader: w.Reader, Reading: w.IsReading, Stalled: w.IsStalled,
 	}
 }

@@ -110,8 +110,8 @@ func backlogFix(b *api.PipelineBacklog) string {
 	if !b.LoadLeadFull || b.Part == b.Target {
 		return ""
 	}
-	return fmt.Sprintf("Bring target %q back, or remove it from the pipeline. If Kafka has room, you can instead raise "+
-		"%s in the source's config.", b.Part, config.LeadBytes)
+	return fmt.Sprintf("Bring target %q back, or remove it from the pipeline. If Kafka has room, you can "+
+		"instead raise %s in the source's config.", b.Part, config.LeadBytes)
 }
 
 // estimate words a remaining time without false precision.

@@ -18,9 +18,10 @@ import (
 )
 
 const (
-	// lookEvery spaces the reads of Kafka's offsets during a load, and stalledLookEvery while no sink moves.
-	lookEvery, stalledLookEvery = 25 * time.Millisecond, time.Second
-	lookTimeout                 = 10 * time.Second
+	// lookEvery spaces the reads of Kafka's offsets during a load. slowLookEvery applies while no sink
+	// moves, and after the load, when a sink may still gather its rows for minutes.
+	lookEvery, slowLookEvery = 25 * time.Millisecond, time.Second
+	lookTimeout              = 10 * time.Second
 	// A load that is queueLeadMax rows ahead of a slow step waits up to queueWaitMax before each chunk.
 	// A longer wait would hold up the loads of other tables.
 	queueLeadMax, queueWaitMax = 100_000, time.Second
@@ -42,6 +43,8 @@ type loadPacer struct {
 	pacer *pacing.Pacer
 	// changed is closed and replaced when a waiting request may succeed.
 	changed chan struct{}
+	// askedAt is the time of the last request.
+	askedAt time.Time
 	// stored has the leads of the last note.
 	stored map[string]pacing.Lead
 }
@@ -104,7 +107,7 @@ func (p *loadPacer) Reserve(ctx context.Context, r connectors.LoadRequest) (conn
 		}
 		select {
 		case <-changed:
-		case <-time.After(stalledLookEvery):
+		case <-time.After(slowLookEvery):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -116,7 +119,8 @@ func (p *loadPacer) Reserve(ctx context.Context, r connectors.LoadRequest) (conn
 func (p *loadPacer) try(r connectors.LoadRequest) (*loadTicket, pacing.Wait, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ticket, wait := p.pacer.Reserve(time.Now(), pacing.Request{Bytes: int64(r.Bytes), HoldsLog: r.HoldsLog})
+	p.askedAt = time.Now()
+	ticket, wait := p.pacer.Reserve(p.askedAt, pacing.Request{Bytes: int64(r.Bytes), HoldsLog: r.HoldsLog})
 	if ticket != nil {
 		return &loadTicket{p, ticket}, wait, nil
 	}
@@ -141,24 +145,25 @@ func (p *loadPacer) watch(ctx context.Context) {
 	for p != nil && ctx.Err() == nil {
 		p.mu.Lock()
 		hops, areAllStalled := p.pacer.Watched(time.Now())
+		isUrgent := !areAllStalled && time.Since(p.askedAt) < 2*slowLookEvery
 		p.mu.Unlock()
-		if len(hops) == 0 {
-			select {
-			case <-p.wake:
-			case <-ctx.Done():
+		var next <-chan time.Time // nil: only new rows need another look
+		if len(hops) > 0 {
+			look, err := p.look(ctx, hops)
+			if err != nil && ctx.Err() == nil {
+				p.deps.Logger.Debug("cannot read the offsets of the sinks", "err", err)
 			}
-			continue
+			p.update(func(pacer *pacing.Pacer) { pacer.Observe(time.Now(), look) })
+			if backoff.Sleep(ctx, lookEvery) != nil || isUrgent && err == nil {
+				continue
+			}
+			next = time.After(slowLookEvery)
 		}
-		look, err := p.look(ctx, hops)
-		if err != nil && ctx.Err() == nil {
-			p.deps.Logger.Debug("cannot read the offsets of the sinks", "err", err)
+		select {
+		case <-p.wake:
+		case <-next:
+		case <-ctx.Done():
 		}
-		p.update(func(pacer *pacing.Pacer) { pacer.Observe(time.Now(), look) })
-		pause := lookEvery
-		if areAllStalled || err != nil {
-			pause = stalledLookEvery
-		}
-		_ = backoff.Sleep(ctx, pause) // the loop ends with ctx
 	}
 }
 

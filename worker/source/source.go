@@ -336,13 +336,15 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 		if err := l.stream.markCommit(ctx, b, l.parking); err != nil {
 			return err
 		}
+		if isUnpaced {
+			l.pacer.charge(b)
+		}
 		l.pacer.storeLeads(b)
-		bytes := b.bytes
 		if err := l.enqueue(ctx, b, out); err != nil {
 			return err
 		}
 		if isUnpaced {
-			if err := l.chargeUnpaced(ctx, bytes, out); err != nil {
+			if err := l.awaitRoom(ctx, out); err != nil {
 				return err
 			}
 		}

@@ -4,17 +4,19 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline/pacing"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
 
-// Some sources read their whole snapshot before their log, and ask for no tickets. The poll loop takes
-// the tickets for them, so that Kafka holds a bounded part of their loads too.
+// Some sources read their whole snapshot before their log, and ask for no tickets. The poll loop counts
+// their rows and waits for them, so that Kafka holds a bounded part of their loads too.
 
 // hasLoadedRows reports whether a bundle has rows of a snapshot.
 func (b *bundle) hasLoadedRows() bool {
@@ -23,16 +25,21 @@ func (b *bundle) hasLoadedRows() bool {
 	})
 }
 
-// chargeUnpaced waits for a ticket before the next poll, and counts a batch that had none. The batch
-// must have been enqueued, so that a pause need not wait for it.
-func (l *loop) chargeUnpaced(ctx context.Context, bytes int, out chan<- *bundle) error {
+// charge counts a bundle whose rows were read without a ticket.
+func (p *loadPacer) charge(b *bundle) {
+	ticket := &loadTicket{p: p}
+	p.update(func(pacer *pacing.Pacer) { ticket.ticket = pacer.Grant(time.Now(), 0) })
+	b.done = ticket.Send(b.bytes)
+}
+
+// awaitRoom waits until Kafka may get more loaded rows. The last bundle must have been enqueued, so
+// that a pause need not wait for it.
+func (l *loop) awaitRoom(ctx context.Context, out chan<- *bundle) error {
 	defer l.Live.EnterAs(runner.WaitLimit, runner.WaitSource)()
 	for waited := 0; ; waited++ {
 		mustQueue := l.parking.Backlog() > queueLeadMax && waited < int(queueWaitMax/pipe.AdvanceEvery)
 		if !mustQueue {
-			if ticket, _, _ := l.pacer.try(connectors.LoadRequest{Bytes: bytes, HoldsLog: true}); ticket != nil {
-				ticket.Send(bytes)()
-				ticket.Release()
+			if ticket, _, _ := l.pacer.try(connectors.LoadRequest{HoldsLog: true}); ticket != nil {
 				return nil
 			}
 		}

@@ -67,8 +67,8 @@ func TestStatusNamesTheLimit(t *testing.T) {
 		source, n := sourceServer(t, "postgres")(t), startNode(t)
 		tg := newTarget(t, "postgres", source)
 		slow := func(seconds string) {
-			execute(t, tg.sql.db, "CREATE OR REPLACE FUNCTION public.slow(int) RETURNS bool IMMUTABLE LANGUAGE plpgsql "+
-				"AS 'BEGIN RETURN $1 % 20 <> 0 OR pg_sleep("+seconds+") IS NOT NULL; END'")
+			execute(t, tg.sql.db, "CREATE OR REPLACE FUNCTION public.slow(int) RETURNS bool IMMUTABLE "+
+				"LANGUAGE plpgsql AS 'BEGIN RETURN $1 % 20 <> 0 OR pg_sleep("+seconds+") IS NOT NULL; END'")
 		}
 		slow("0.02")
 		for _, d := range []*database{source, tg.sql} {
@@ -136,8 +136,8 @@ func TestLoadWaitsForATarget(t *testing.T) {
 			execute(t, source.db, "CREATE TABLE notes (id int PRIMARY KEY, note text)")
 			execute(t, source.db, "CREATE TABLE other (id int PRIMARY KEY)")
 			fillNotes(t, source, "notes", 1, rows)
-			spec := fmt.Sprintf(`{pipeline: p, sources: [{url: %q, config: {snapshot.max.lead.bytes: %d}}], tables: [other],
-				targets: [{name: up, url: %q}, {name: down, url: %q}], verify: {every: "off"}}`,
+			spec := fmt.Sprintf(`{pipeline: p, sources: [{url: %q, config: {snapshot.max.lead.bytes: %d}}],
+				tables: [other], targets: [{name: up, url: %q}, {name: down, url: %q}], verify: {every: "off"}}`,
 				source.url(), leadBytes, up.url, down.url)
 			n.apply(spec)
 			n.wait("p")

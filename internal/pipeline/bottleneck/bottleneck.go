@@ -112,7 +112,7 @@ func (c Connector) taskBacklog(t api.TaskProgress) *api.PipelineBacklog {
 	}
 	work := *w
 	if c.Role == api.RoleSource && work.ReadLagMS < work.LagMS/2 { // the changes have aged after their read
-		work.SourceMS = 0
+		work = heldUp(work)
 	}
 	b := c.limit(work)
 	if w.BacklogUnit == api.UnitQueued {
@@ -151,6 +151,13 @@ func (c Connector) ownLimit() api.Limit {
 		return api.LimitStep
 	}
 	return api.LimitTarget
+}
+
+// heldUp returns the work of a source whose rows wait inside its task. It polls beside its commits, so
+// its time without a step is really Kafka's.
+func heldUp(w api.RecentWork) api.RecentWork {
+	w.KafkaMS, w.SourceMS = w.KafkaMS+w.SourceMS, 0
+	return w
 }
 
 // limit returns the stage for which a task has waited longest.
@@ -206,8 +213,7 @@ func (r Route) loadBacklog(all []Connector) *api.PipelineBacklog {
 			LoadLeadBytes: wait.LeadBytes, LoadLeadFull: wait.Full,
 		}
 	case wait.Reader == "":
-		work.SourceMS = 0 // the source is idle because its load waits
-		b = source.limit(work)
+		b = source.limit(heldUp(work))
 	default:
 		reader := named(all, wait.Reader)
 		b = reader.limit(reader.recent())

@@ -66,21 +66,29 @@ func TestFind(t *testing.T) {
 		isFunction, isLoading     bool
 		want                      string
 	}{
-		"idle":                 {want: "none"},
-		"steady":               {source: working(onSource), sink: working(onSink), want: "none"},
-		"source":               {source: lagging(onSource, bytes, -10_000), sink: keepingUp, want: "source of db, catching-up 1m0s"},
-		"step in the source":   {source: lagging(onStep, bytes, 1), want: "step of db, falling-behind"},
-		"queue of a step":      {source: lagging(onSource, api.UnitQueued, -60_000), want: "step of db, catching-up 10s"},
+		"idle":   {want: "none"},
+		"steady": {source: working(onSource), sink: working(onSink), want: "none"},
+		"source": {
+			source: lagging(onSource, bytes, -10_000), sink: keepingUp, want: "source of db, catching-up 1m0s",
+		},
+		"step in the source": {source: lagging(onStep, bytes, 1), want: "step of db, falling-behind"},
+		"queue of a step": {
+			source: lagging(onSource, api.UnitQueued, -60_000), want: "step of db, catching-up 10s",
+		},
 		"Kafka for the source": {source: lagging(onKafka, bytes, 0), want: "kafka of db, unknown"},
-		"rate limit":           {source: lagging(onRateLimit, bytes, 1), want: "source of db, falling-behind, rate limit"},
-		"join":                 {join: lagging(onStep, records, 1), want: "step of dw, falling-behind"},
-		"Kafka for the sink":   {sink: lagging(onKafka, records, 1), want: "kafka of dw, falling-behind"},
-		"step in the sink":     {sink: lagging(onStep, records, 1), want: "step of dw, falling-behind"},
-		"function as target":   {sink: lagging(onStep, records, 1), isFunction: true, want: "target of dw, falling-behind"},
-		"target":               {sink: lagging(onSink, records, -20_000), want: "target of dw, catching-up 30s"},
-		"another target":       {other: lagging(onSink, records, 1), want: "none"},
+		"rate limit": {
+			source: lagging(onRateLimit, bytes, 1), want: "source of db, falling-behind, rate limit",
+		},
+		"join":               {join: lagging(onStep, records, 1), want: "step of dw, falling-behind"},
+		"Kafka for the sink": {sink: lagging(onKafka, records, 1), want: "kafka of dw, falling-behind"},
+		"step in the sink":   {sink: lagging(onStep, records, 1), want: "step of dw, falling-behind"},
+		"function as target": {
+			sink: lagging(onStep, records, 1), isFunction: true, want: "target of dw, falling-behind",
+		},
+		"target":         {sink: lagging(onSink, records, -20_000), want: "target of dw, catching-up 30s"},
+		"another target": {other: lagging(onSink, records, 1), want: "none"},
 		"source reads fresh changes": {
-			source: with(lagging([5]int64{4000, 0, 1000}, bytes, 1), func(t *api.TaskProgress) { t.Recent.ReadLagMS = 5 }),
+			source: with(lagging([5]int64{5000}, bytes, 1), func(t *api.TaskProgress) { t.Recent.ReadLagMS = 5 }),
 			want:   "kafka of db, falling-behind",
 		},
 		"young backlog": {
@@ -98,30 +106,37 @@ func TestFind(t *testing.T) {
 			sink: with(lagging(onSink, records, 0), func(t *api.TaskProgress) { t.Stalled = &api.Stalled{} }),
 			want: "target of dw, stalled",
 		},
-		"failed target": {sink: api.TaskProgress{State: "FAILED", LagRecords: 9, LagMS: 9000}, want: "target of dw, stalled"},
+		"failed target": {
+			sink: api.TaskProgress{State: "FAILED", LagRecords: 9, LagMS: 9000}, want: "target of dw, stalled",
+		},
 
 		"load": {source: working(onSource), isLoading: true, want: "source of db, catching-up 1m40s"},
 		"load waits for its reads": {
-			source: waiting(onSource, api.LoadWait{Sink: "sink", Reading: true}), want: "source of db, catching-up 1m40s",
+			source: waiting(onSource, api.LoadWait{Sink: "sink", Reading: true}),
+			want:   "source of db, catching-up 1m40s",
 		},
 		"load waits for commits": {
-			source: waiting([5]int64{3000, 0, 2000}, api.LoadWait{Sink: "sink"}), want: "kafka of db, catching-up 1m40s",
+			source: waiting([5]int64{5000}, api.LoadWait{Sink: "sink"}), want: "kafka of db, catching-up 1m40s",
 		},
 		"load waits for a join": {
 			source: waiting(onSource, api.LoadWait{Sink: "sink", Reader: "join"}), join: working(onStep),
 			want: "step of dw, catching-up 1m40s",
 		},
 		"load waits for another target": {
-			source: waiting(onSource, api.LoadWait{Sink: "other", Reader: "other"}), other: working(onSink), isLoading: true,
-			want: "target of lake, catching-up 1m40s",
+			source: waiting(onSource, api.LoadWait{Sink: "other", Reader: "other"}), other: working(onSink),
+			isLoading: true,
+			want:      "target of lake, catching-up 1m40s",
 		},
-		"load of another target": {source: waiting(onSource, api.LoadWait{Sink: "other", Reader: "other"}), want: "none"},
+		"load of another target": {
+			source: waiting(onSource, api.LoadWait{Sink: "other", Reader: "other"}), want: "none",
+		},
 		"another target is down": {
 			source:    waiting(onSource, api.LoadWait{Sink: "other", Reader: "other", Stalled: true, Full: true}),
 			isLoading: true, want: "target of lake, stalled, full",
 		},
 		"load is in Kafka": {
-			source: idle, sink: lagging(onSink, records, -20_000), isLoading: true, want: "target of dw, catching-up 30s",
+			source: idle, sink: lagging(onSink, records, -20_000), isLoading: true,
+			want: "target of dw, catching-up 30s",
 		},
 	} {
 		connector := func(name, role, part string, task api.TaskProgress) Connector {

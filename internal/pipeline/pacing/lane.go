@@ -56,8 +56,8 @@ type lane struct {
 
 func newLane(route Route, limits Limits, stored Lead, now time.Time) *lane {
 	l := &lane{
-		route: route, limits: limits, window: newWindow(limits, route.Floor, now), offsets: make([]int64, len(route.Hops)),
-		movedAt: now, end: stored.Offset, bytes: max(stored.Bytes, 0),
+		route: route, limits: limits, window: newWindow(limits, route.Floor, now),
+		offsets: make([]int64, len(route.Hops)), movedAt: now, end: stored.Offset, bytes: max(stored.Bytes, 0),
 	}
 	if l.bytes > 0 { // without a start, these rows give no sample of the rate
 		l.marks = []mark{{bytes: l.bytes, stage: placed, offset: stored.Offset}}
@@ -169,7 +169,8 @@ func (l *lane) isStalled(now time.Time) bool {
 
 // wait describes the lead. reserved is the part of it that the source is reading.
 func (l *lane) wait(now time.Time, reserved int64) Wait {
-	w := Wait{Sink: l.route.Sink(), Bytes: l.bytes, IsFull: l.bytes+reserved >= l.limits.Bytes, IsStalled: l.isStalled(now)}
+	w := Wait{Sink: l.route.Sink(), Bytes: l.bytes, IsStalled: l.isStalled(now)}
+	w.IsFull = l.bytes+reserved >= l.limits.Bytes
 	var uncommitted int64
 	before := make([]int64, len(l.route.Hops))
 	for _, m := range l.marks {

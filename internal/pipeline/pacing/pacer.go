@@ -83,12 +83,17 @@ func (p *Pacer) Reserve(now time.Time, r Request) (*Ticket, Wait) {
 		return nil, p.causes.add(now, blocking.wait(now, p.reserved))
 	}
 	p.causes.add(now, Wait{IsReading: true})
+	return p.Grant(now, size), Wait{}
+}
+
+// Grant returns a ticket whatever the lead, for rows that have been read without one.
+func (p *Pacer) Grant(now time.Time, size int64) *Ticket {
 	t := &Ticket{Bytes: size, unused: size}
 	for _, l := range p.lanes {
 		t.starts = append(t.starts, l.window.start(now, l.bytes+p.reserved))
 	}
 	p.reserved += size
-	return t, Wait{}
+	return t
 }
 
 // admit returns the size of the next chunk, or the lane that has no room for it.
