@@ -320,7 +320,7 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 			return err
 		}
 		b, err := l.convert(ctx, batch)
-		isUnpaced := err == nil && l.pacer != nil && batch.Durable == nil && !within && b.hasLoadedRows()
+		isUnpaced := err == nil && l.pacer != nil && b.done == nil && !within && b.hasLoadedRows()
 		if err == nil {
 			err = l.through(ctx, b)
 		}
