@@ -87,7 +87,7 @@ func (p *lanes) acquire(ctx context.Context) *lane {
 		p.free = p.free[:last]
 		return l
 	}
-	l := &lane{work: make(chan func(*lane), 1)}
+	l := &lane{work: make(chan func(*lane))}
 	go l.serve(p.ended)
 	l.ctx, l.cancel = p.newContext()
 	p.all = append(p.all, l)
@@ -191,7 +191,11 @@ func (j *job[R]) start(ctx context.Context) {
 			return
 		}
 		j.holders.Add(1)
-		l.work <- j.run
+		select {
+		case l.work <- j.run:
+		case <-j.lanes.ended: // the lane's goroutine may have ended
+			go j.run(l)
+		}
 	}
 }
 
