@@ -267,6 +267,11 @@ func (l *loop) passed(msgs []kafka.Fetched) {
 	if l.catching {
 		return
 	}
+	if len(l.held) > 0 {
+		l.gathered.add(msgs, time.Now())
+	} else {
+		l.gathered = gatheredLoad{}
+	}
 	n, bytes := measure(msgs)
 	l.open.msgs, l.open.bytes = l.open.msgs+n, l.open.bytes+bytes
 	for i := range msgs {

@@ -248,6 +248,8 @@ type loop struct {
 	loadAcks loadAcks
 	flow     *flow    // nil: the sink makes no calls
 	courier  *courier // nil: the sink is no target of events, or runs a function
+	// gathered is empty unless the sink is a Gatherer.
+	gathered gatheredLoad
 	// spreading tells the leader whether the sink needs a single task.
 	spreading *spreading
 	// transactions takes the place of flow if the function gets whole transactions.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
@@ -159,7 +160,9 @@ func (l *loop) tendTables(ctx context.Context, in *input) error {
 		return err
 	}
 	if l.mayCatchUp() {
-		if g, ok := l.task.(connectors.Gatherer); ok && len(t.syncs) > 0 && len(l.held) > 0 {
+		g, gathers := l.task.(connectors.Gatherer)
+		if gathers && len(l.held) > 0 && (len(t.syncs) > 0 || l.gathered.isDue(t, time.Now())) {
+			l.gathered = gatheredLoad{}
 			g.Finish()
 			if err := l.idle(ctx); err != nil {
 				return err

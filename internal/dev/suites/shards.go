@@ -88,7 +88,7 @@ var packageShards = []suite{
 		tests: selection{
 			systest: "TestFiles TestPlainRows",
 			pipelinetest: `TestFileVersions TestFileVersionsWithKills TestEditKeepsRoundedNumbersOut TestRecordSources
-				TestArchiveIsRepaired TestFrozenWorkerLocksDirectory`,
+				TestArchiveIsRepaired TestFrozenWorkerLocksDirectory TestLoadPassesAnOpenFile`,
 		},
 	},
 	{
