@@ -204,6 +204,7 @@ func (w *Worker) configured(d runner.Deps, raw map[string]string) (runner.Deps, 
 		d.Kafka.Brokers = info.GetBrokers()
 	}
 	d.Kafka.ClientID = cmp.Or(config.ClientID(c.values, c.plugin.Kind), fmt.Sprintf("millrace-%s-%d", d.Connector, d.Task))
+	d.NodeKafka = d.Kafka
 	if d.Kafka, err = clientOf(d, c); err != nil {
 		return d, c, err
 	}

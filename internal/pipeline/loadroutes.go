@@ -18,7 +18,8 @@ import (
 const lingerLead = 16 << 20
 
 // WithReaders returns members whose sources know the routes to their sinks, and so pace their loads.
-// Cluster.Store calls it, because a load would wait for ever for a sink that has been replaced.
+// Cluster.Store calls it, because a load would wait for ever for a sink that has been replaced. So a
+// change of the targets restarts the sources.
 func (p *Pipeline) WithReaders() (members []Member, changed bool) {
 	members = slices.Clone(p.Members)
 	for i, m := range members {
@@ -33,8 +34,31 @@ func (p *Pipeline) WithReaders() (members []Member, changed bool) {
 			members[i].Config, changed = maps.Clone(m.Config), true
 			members[i].Config[config.StreamReaders] = readers
 		}
+		if m.Config[keyReadOrder] == "" && m.hasKey(keyReadOrder) && p.publishesLoads() {
+			members[i].Config, changed = maps.Clone(members[i].Config), true
+			members[i].Config[keyReadOrder] = "key"
+		}
 	}
 	return members, changed
+}
+
+// keyReadOrder is the key of a source that can load in storage order.
+const keyReadOrder = "snapshot.read.order"
+
+func (m Member) hasKey(name string) (has bool) {
+	if plugin, ok := connectors.Lookup(m.Config[config.ConnectorClass]); ok {
+		_, has = plugin.Spec.Lookup(name)
+	}
+	return has
+}
+
+// publishesLoads reports whether a target of events gets loaded rows. It must get each row as such, but
+// in storage order a row that moves may arrive only with its update, which the target can filter out.
+func (p *Pipeline) publishesLoads() bool {
+	d, err := define(p.Spec)
+	return err != nil || slices.ContainsFunc(d.targets, func(t target) bool {
+		return t.endpoint.Target.Events && (t.loads() || t.reloads())
+	})
 }
 
 // routesFrom returns the routes from a topic to all sinks that get its rows.

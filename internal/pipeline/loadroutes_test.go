@@ -26,7 +26,7 @@ func TestSourceKnowsTheRoutesToAllSinks(t *testing.T) {
 	if !changed || c.next.Members[0].Config[config.StreamReaders] != "" {
 		t.Error("WithReaders must return changed copies")
 	}
-	p := &Pipeline{Members: members}
+	p := &Pipeline{Spec: c.next.Spec, Members: members}
 	source, got := p.With(api.RoleSource)[0], []string{}
 	for text := range strings.SplitSeq(source.Config[config.StreamReaders], ",") {
 		route, err := pacing.ParseRoute(source.Topic(), text)
@@ -41,5 +41,23 @@ func TestSourceKnowsTheRoutesToAllSinks(t *testing.T) {
 	}
 	if _, changed := p.WithReaders(); changed {
 		t.Error("a second call changes the config again")
+	}
+}
+
+func TestLoadsForTargetsOfEventsGoByKey(t *testing.T) {
+	t.Parallel()
+	for target, want := range map[string]string{
+		`{url: "postgres://u@c/d"}`:                       "",
+		`{url: "https://api/hook", origins: [log]}`:       "",
+		`{url: "https://api/hook", origins: [load, log]}`: "key",
+	} {
+		spec := mustParse(t, `{pipeline: p, sources: [{url: "postgres://u@a/b"}], targets: [`+target+`]}`)
+		c, err := NewService(storedOnly{stored: &Pipeline{}}).prepare(t.Context(), spec)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if members, _ := c.next.WithReaders(); members[0].Config[keyReadOrder] != want {
+			t.Errorf("%s: the order is %q, want %q", target, members[0].Config[keyReadOrder], want)
+		}
 	}
 }

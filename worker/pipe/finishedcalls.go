@@ -98,7 +98,7 @@ func (k *finishedCalls) emptyTopic(ctx context.Context) {
 }
 
 // save writes the results for the next task, if this one ends during a stop or a pause. After a
-// failure, the function should get another chance.
+// failure it writes nothing, so that the function gets all changes again.
 func (k *finishedCalls) save(ctx context.Context) {
 	if k == nil || !k.deps.Gate.Paused() {
 		return

@@ -138,7 +138,9 @@ type FunctionRights struct {
 
 // Deps is what a task's loop works with.
 type Deps struct {
-	Kafka        kafka.Config
+	Kafka kafka.Config
+	// NodeKafka is Kafka without the overrides of the connector.
+	NodeKafka    kafka.Config
 	ClusterID    string
 	OffsetsTopic string
 	// Offsets reads source offsets, Admins are what asks the brokers and makes topics, and Turns says who may connect: for all tasks of the worker.

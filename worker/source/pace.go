@@ -34,6 +34,8 @@ var leadsNote = map[string]any{"note": "load.leads"}
 type loadPacer struct {
 	deps  runner.Deps
 	admin *kafka.Admin
+	// nodeAdmin has the node's login, and belongs to watch. It is nil until a look has failed.
+	nodeAdmin *kafka.Admin
 	// queued is the number of rows that wait for a slow step.
 	queued atomic.Int64
 	// wake has room for one signal that watch has work.
@@ -142,6 +144,11 @@ func (p *loadPacer) update(change func(*pacing.Pacer)) {
 
 // watch reads Kafka's offsets while a sink lacks loaded rows, until ctx ends.
 func (p *loadPacer) watch(ctx context.Context) {
+	defer func() {
+		if p != nil && p.nodeAdmin != nil {
+			_ = p.nodeAdmin.Close()
+		}
+	}()
 	for p != nil && ctx.Err() == nil {
 		p.mu.Lock()
 		hops, areAllStalled := p.pacer.Watched(time.Now())
@@ -152,6 +159,7 @@ func (p *loadPacer) watch(ctx context.Context) {
 			look, err := p.look(ctx, hops)
 			if err != nil && ctx.Err() == nil {
 				p.deps.Logger.Debug("cannot read the offsets of the sinks", "err", err)
+				p.useNodeLogin(ctx)
 			}
 			p.update(func(pacer *pacing.Pacer) { pacer.Observe(time.Now(), look) })
 			if backoff.Sleep(ctx, lookEvery) != nil || isUrgent && err == nil {
@@ -164,6 +172,16 @@ func (p *loadPacer) watch(ctx context.Context) {
 		case <-next:
 		case <-ctx.Done():
 		}
+	}
+}
+
+// useNodeLogin replaces a source's own login, which may lack access to the sinks' groups and the steps' topics.
+func (p *loadPacer) useNodeLogin(ctx context.Context) {
+	if p.nodeAdmin != nil {
+		return
+	}
+	if admin, err := kafka.NewAdmin(ctx, p.deps.NodeKafka); err == nil { // otherwise the next look tries again
+		p.admin, p.nodeAdmin = admin, admin
 	}
 }
 

@@ -262,12 +262,15 @@ func TestReadThatHoldsTheLogWaitsOnlyAtTheLimit(t *testing.T) {
 
 func TestRoutesAsText(t *testing.T) {
 	for text, want := range map[string]Route{
-		"sink":             {Hops: []Hop{{"stream", "sink"}}},
+		"sink=0":           {Hops: []Hop{{"stream", "sink"}}},
 		"join>out>sink=16": {Hops: []Hop{{"stream", "join"}, {"out", "sink"}}, Floor: 16},
 	} {
 		if got, err := ParseRoute("stream", text); err != nil || !reflect.DeepEqual(got, want) || got.String() != text {
 			t.Errorf("%s: %+v, %v", text, got, err)
 		}
+	}
+	if got, err := ParseRoute("stream", "sink"); err != nil || got.Floor < 1<<40 {
+		t.Errorf("the route of an earlier release: %+v, %v", got, err)
 	}
 	for _, text := range []string{"join>out", "sink=", "sink=-1"} {
 		if _, err := ParseRoute("stream", text); err == nil {

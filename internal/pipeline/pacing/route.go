@@ -2,6 +2,7 @@ package pacing
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 )
@@ -20,21 +21,20 @@ type Route struct {
 // Sink returns the name of the route's last connector.
 func (r Route) Sink() string { return r.Hops[len(r.Hops)-1].Reader }
 
-// String returns the route as an item of the key stream.readers: READER[>TOPIC>READER]...[=FLOOR].
+// String returns the route as an item of the key stream.readers: READER[>TOPIC>READER]...=FLOOR.
 func (r Route) String() string {
 	text := r.Hops[0].Reader
 	for _, hop := range r.Hops[1:] {
 		text += ">" + hop.Topic + ">" + hop.Reader
 	}
-	if r.Floor > 0 {
-		text += "=" + strconv.FormatInt(r.Floor, 10)
-	}
-	return text
+	return text + "=" + strconv.FormatInt(r.Floor, 10)
 }
 
-// ParseRoute reads the result of Route.String. topic is the source's stream topic.
+// ParseRoute reads the result of Route.String. topic is the source's stream topic. An earlier
+// release has written no floor. Its sink may gather files for minutes, so only Limits.Bytes applies.
 func ParseRoute(topic, text string) (r Route, err error) {
 	path, floor, hasFloor := strings.Cut(text, "=")
+	r.Floor = math.MaxInt64
 	if hasFloor {
 		r.Floor, err = strconv.ParseInt(floor, 10, 64)
 	}
