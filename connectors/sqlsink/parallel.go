@@ -26,7 +26,7 @@ type runPlanner interface {
 	IsFast(now time.Time) bool
 	Plan(b *schedule.Batch, from int, now time.Time) schedule.Plan
 	Observe(plan schedule.Plan, effort schedule.Effort, took time.Duration, now time.Time)
-	ObserveMerged(writes int, took time.Duration, now time.Time)
+	ObserveMerged(writes, tables int, took time.Duration, now time.Time)
 	Fail(plan schedule.Plan, now time.Time)
 	Collide(plan schedule.Plan, failed int, now time.Time) schedule.Remedy
 }
@@ -234,7 +234,7 @@ func (p *parallel) observeMerged(tables []*pending, began time.Time) {
 			writes += len(table.changes)
 		}
 	}
-	p.planner.ObserveMerged(writes, time.Since(began), time.Now())
+	p.planner.ObserveMerged(writes, len(tables), time.Since(began), time.Now())
 }
 
 // fewer logs a reason for not using all connections, unless it was the last one too.

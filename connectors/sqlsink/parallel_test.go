@@ -42,7 +42,7 @@ func (p *fixedPlanner) Plan(b *schedule.Batch, from int, _ time.Time) schedule.P
 
 func (*fixedPlanner) Observe(schedule.Plan, schedule.Effort, time.Duration, time.Time) {}
 
-func (*fixedPlanner) ObserveMerged(int, time.Duration, time.Time) {}
+func (*fixedPlanner) ObserveMerged(int, int, time.Duration, time.Time) {}
 
 func (*fixedPlanner) Fail(schedule.Plan, time.Time) {}
 

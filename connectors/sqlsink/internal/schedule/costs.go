@@ -9,11 +9,14 @@ const (
 	// runRecordsMin and runTimeMin are the least work that repays a transaction of its own.
 	runRecordsMin = 16
 	runTimeMin    = 20 * time.Millisecond
+	// statementCost is about what the server needs for a statement, apart from its rows. Each run has a
+	// statement for each of its tables.
+	statementCost = 150 * time.Microsecond
 )
 
 // costs are the latest measurements of a target.
 type costs struct {
-	// write is the time that a connection needs for a change, without the round trips.
+	// write is the time that a connection needs for a change, without round trips and statements.
 	write time.Duration
 	// commit is the time for a run's offsets and commit. Commits never overlap.
 	commit time.Duration
@@ -24,25 +27,22 @@ func (c *costs) learn(e Effort) {
 	if e.Commits > 0 {
 		c.commit = max(time.Microsecond, e.Committing/time.Duration(e.Commits))
 	}
-	c.learnWrites(e.Writes, e.Writing, e.WriteCommands)
-}
-
-// learnWrites takes over the time of some commands. The round trips of each last about as long as a
-// commit, unless the commit waits for a disk.
-func (c *costs) learnWrites(writes int, took time.Duration, commands int) {
-	if writes > 0 {
-		work := max(took-time.Duration(commands)*c.commit, took/4)
-		c.write = work / time.Duration(writes)
+	// The round trips of a command last about as long as a commit, unless that waits for a disk.
+	fixed := time.Duration(e.WriteCommands)*c.commit + time.Duration(e.Statements)*statementCost
+	if e.Writes > 0 {
+		c.write = max(e.Writing-fixed, e.Writing/4) / time.Duration(e.Writes)
 	}
 	c.write = max(c.write, time.Microsecond)
 }
 
 // widthFor returns the largest number of connections that so many records can keep busy. With more,
-// the chain of their commits would take longer than half of a run.
-func (c costs) widthFor(records int) int {
+// the chain of their commits would take longer than half of a run, or their further statements would
+// add more than a quarter to the work.
+func (c costs) widthFor(records, tables int) int {
 	work := time.Duration(records) * c.write
 	byCommits := int(math.Sqrt(float64(work) / float64(2*c.commit)))
-	return max(1, min(byCommits, int(work/runTimeMin), records/runRecordsMin))
+	byStatements := 1 + int(work/(4*time.Duration(max(tables, 1))*statementCost))
+	return max(1, min(byCommits, byStatements, int(work/runTimeMin), records/runRecordsMin))
 }
 
 // runRecords returns the size of a run that lasts at least so long, and long enough for the other

@@ -50,7 +50,7 @@ func (s *search) nextTrial(c costs, b *Batch, from int, now time.Time) (width, r
 		return s.trial.candidate, s.trial.records, left >= s.trial.records*3/4
 	}
 	s.trial = trial{}
-	candidate := s.candidate(c.widthFor(left))
+	candidate := s.candidate(c.widthFor(left, len(b.Tables)))
 	if candidate == 0 {
 		return 0, 0, false
 	}

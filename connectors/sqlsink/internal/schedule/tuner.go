@@ -66,7 +66,7 @@ func (t *Tuner) MayUseRuns(records int, now time.Time) bool {
 	case t.isStale(now):
 		return records >= probedRecordsMin
 	}
-	return t.costs.widthFor(records) > 1
+	return t.costs.widthFor(records, 1) > 1
 }
 
 // IsFast reports whether the target is known to write quickly, so that small plans gain little.
@@ -91,7 +91,7 @@ func (t *Tuner) choosePlan(b *Batch, from int, now time.Time) Plan {
 	if t.isStale(now) {
 		return Plan{Runs: b.Cut(from, probeRecords, 1), Width: 1}
 	}
-	useful := t.costs.widthFor(left)
+	useful := t.costs.widthFor(left, len(b.Tables))
 	if t.search.isDue(now) && !t.mergingWins(b, t.usualPlan(b, from, min(t.search.widthMax, useful))) {
 		if width, records, ok := t.search.nextTrial(t.costs, b, from, now); ok {
 			return Plan{Runs: b.Cut(from, records, width), Width: width, isTrial: true}
@@ -142,10 +142,11 @@ func (t *Tuner) Observe(plan Plan, effort Effort, took time.Duration, now time.T
 	}
 }
 
-// ObserveMerged notes a single transaction with so many writes.
-func (t *Tuner) ObserveMerged(writes int, took time.Duration, now time.Time) {
+// ObserveMerged notes a single transaction with so many writes to so many tables.
+func (t *Tuner) ObserveMerged(writes, tables int, took time.Duration, now time.Time) {
 	if writes >= probeRecords {
-		t.costs.learnWrites(writes, took, 2) // its commit counts as the second command
+		// Its commit counts as a second command.
+		t.costs.learn(Effort{Writes: writes, Statements: tables, WriteCommands: 2, Writing: took})
 		t.measuredAt = now
 		t.search.watch(t.costs)
 	}

@@ -69,7 +69,7 @@ func (k *modelTask) writePart(m modelTarget, b *Batch, from int) (next int) {
 	plan, began := k.tuner.Plan(b, from, k.now), k.now
 	if len(plan.Runs) == 0 {
 		k.now = k.now.Add(m.writeTime(b.distinctKeys(from), 1) + 2*m.roundTrip)
-		k.tuner.ObserveMerged(b.distinctKeys(from), k.now.Sub(began), k.now)
+		k.tuner.ObserveMerged(b.distinctKeys(from), 1, k.now.Sub(began), k.now)
 		return b.End
 	}
 	type ending struct {
@@ -112,7 +112,7 @@ func TestWidthFollowsTheBenefit(t *testing.T) {
 		speedupMin                  float64
 	}{
 		"one busy core":       {fast, 100, 1, 1, 0.97},
-		"four cores":          {modelTarget{work: work, roundTrip: near, cores: 4, keys: 1e6}, 100, 4, 4, 3},
+		"four cores":          {modelTarget{work: work, roundTrip: near, cores: 4, keys: 1e6}, 100, 4, 7, 3},
 		"fast and distant":    {modelTarget{work: work, roundTrip: far, cores: 1, keys: 1e6}, 100, 1, 1, 0.95},
 		"waiting":             {waiting, 2, 16, 16, 9},
 		"waiting, a hot row":  {hot, 2, 16, 16, 8},
@@ -189,5 +189,14 @@ func TestCollisionInLargeTransaction(t *testing.T) {
 	}
 	if !slices.Equal(remedies, []Remedy{PlanAgain, WriteAlone, WriteAlone, KeepOrder}) {
 		t.Errorf("the remedies are %v", remedies)
+	}
+}
+
+// Each run needs a statement for each table, which only slow writes repay.
+func TestManyTablesNeedSlowWrites(t *testing.T) {
+	for write, want := range map[time.Duration]int{work: 1, cold: 34} {
+		if got := (costs{write: write, commit: near}).widthFor(10_000, 1000); got != want {
+			t.Errorf("at %v a change: %d connections, want %d", write, got, want)
+		}
 	}
 }

@@ -29,10 +29,10 @@ const patienceFactor = 4
 
 // progress is the state of a run.
 type progress struct {
-	// action is the running command, which has begun at since with so many writes.
-	action Action
-	since  time.Time
-	writes int
+	// action is the running command, which has begun at since with so many writes and tables.
+	action         Action
+	since          time.Time
+	writes, tables int
 	// written counts the writes that have begun.
 	written int
 	isOpen  bool
@@ -40,8 +40,9 @@ type progress struct {
 
 // Effort sums up the successful commands of a window.
 type Effort struct {
-	Writes, WriteCommands, Commits int
-	Writing, Committing            time.Duration
+	// Statements counts the tables of each command.
+	Writes, Statements, WriteCommands, Commits int
+	Writing, Committing                        time.Duration
 }
 
 // Window runs a plan. A run begins when a connection is free, and keeps it until its commit. After an
@@ -84,10 +85,19 @@ func (w *Window) Next(now time.Time) (commands []Command) {
 		}
 		p := &w.state[run]
 		p.action, p.since, p.writes, p.isOpen = c.Action, now, len(c.Writes), true
-		p.written += len(c.Writes)
+		p.written, p.tables = p.written+len(c.Writes), countTables(c.Writes)
 		commands = append(commands, c)
 	}
 	return commands
+}
+
+func countTables(writes []Write) (n int) {
+	for i := range writes {
+		if i == 0 || writes[i].Table != writes[i-1].Table {
+			n++
+		}
+	}
+	return n
 }
 
 // end returns the index behind the last run that has a connection.
@@ -132,6 +142,7 @@ func (w *Window) Finish(run int, succeeded bool, now time.Time) {
 	default:
 		w.effort.WriteCommands++
 		w.effort.Writes += p.writes
+		w.effort.Statements += p.tables
 		w.effort.Writing += took
 		if p.writes >= w.largest {
 			w.largest, w.largestTook = p.writes, took
