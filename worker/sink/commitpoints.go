@@ -2,6 +2,7 @@ package sink
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/tableevent"
@@ -10,35 +11,79 @@ import (
 
 // commitPoints returns the offsets of the messages that end a transaction of the source. Without seams, all do.
 func commitPoints(msgs []kafka.Fetched, seams []seam) map[connectors.TopicPartition][]int64 {
-	points, from := map[connectors.TopicPartition][]int64{}, 0
+	points := map[connectors.TopicPartition][]int64{}
 	for i := range msgs {
-		if seams != nil && seams[i] != between {
-			continue
+		if seams == nil || seams[i] == between {
+			tp := connectors.TopicPartition(partitionOf(&msgs[i]))
+			points[tp] = append(points[tp], msgs[i].Offset)
 		}
-		tp := connectors.TopicPartition(partitionOf(&msgs[i]))
-		if tableevent.IsCommit(&msgs[i]) {
-			points[tp] = appendTransactionEnds(points[tp], msgs[from:i])
-		}
-		points[tp], from = append(points[tp], msgs[i].Offset), i+1
 	}
 	return points
 }
 
-// appendTransactionEnds adds the offsets at which the transaction's id changes between two commit
-// marks. During a backlog, a mark follows only every few hundred transactions. It adds nothing if a
-// message has no id: a join or sum writes such results for several transactions together.
-func appendTransactionEnds(points []int64, msgs []kafka.Fetched) []int64 {
-	known := len(points)
+// withTransactionEnds returns seams that also lie between the transactions before each commit mark.
+// During a backlog, a mark follows only every few thousand transactions.
+func withTransactionEnds(msgs []kafka.Fetched, seams []seam) []seam {
+	seams, from := slices.Clone(seams), 0
+	for i := range seams {
+		if seams[i] != between {
+			continue
+		}
+		if tableevent.IsCommit(&msgs[i]) {
+			for _, end := range transactionEnds(msgs[from:i]) {
+				seams[from+end] = between
+			}
+		}
+		from = i + 1
+	}
+	return seams
+}
+
+// transactionEnds returns the index of each change that a change of another transaction follows. A table
+// event has no transaction id, and stays with both neighbours. There are no ends if a row has no id: a
+// join or sum writes such results for several transactions together.
+func transactionEnds(msgs []kafka.Fetched) (ends []int) {
 	var previous []byte
+	// truncations has the reloads that stand for a truncation, and have not ended.
+	truncations := map[string]bool{}
 	for i := range msgs {
+		if tableevent.Is(&msgs[i]) {
+			e, err := tableevent.Decode(&msgs[i])
+			if err != nil {
+				return nil
+			}
+			switch reload := e.Name + " " + e.Reload; {
+			case e.Empties():
+				truncations[reload] = true
+			case e.Kind == connectors.TableReloadEnded && truncations[reload]:
+				delete(truncations, reload)
+			case e.Kind == connectors.TableReloadEnded: // it may end a truncation from before these messages
+				ends = nil
+			}
+			previous = nil
+			continue
+		}
 		id, _ := tableevent.Value(msgs[i].Headers, tableevent.TransactionHeader)
 		if len(id) == 0 {
-			return points[:known]
+			return nil
 		}
-		if i > 0 && !bytes.Equal(id, previous) {
-			points = append(points, msgs[i-1].Offset)
+		if previous != nil && len(truncations) == 0 && !bytes.Equal(id, previous) {
+			ends = append(ends, i-1)
 		}
 		previous = id
 	}
-	return points
+	return ends
+}
+
+// untilCommit returns how many messages a sink should get at once. An open transaction has only one
+// connection, so it takes no whole transactions with it, at its beginning or its end.
+func untilCommit(seams []seam, isStaged bool) int {
+	first := slices.Index(seams, between)
+	if first < 0 {
+		return len(seams)
+	}
+	if isStaged {
+		return first + 1
+	}
+	return cutAtSeam(seams, len(seams))
 }

@@ -223,6 +223,7 @@ func (l *loop) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause er
 	if l.catching { // it stores its holds when its records are durable
 		return nil
 	}
+	l.tables.report(l.durable) // the rest of the batch may take long
 	return l.tables.save(ctx) // I2: before the offset moves past the message
 }
 

@@ -44,10 +44,14 @@ func advance(offsets map[kafka.TopicPartition]int64, msgs []kafka.Fetched) {
 // passStream is passRows for messages of stream topics, whose events keep their place among the records. seams is nil
 // if the sink may commit anywhere.
 func (l *loop) passStream(ctx context.Context, msgs []kafka.Fetched, seams []seam, r *rows, first int) error {
+	_, commitsParts := l.task.(partCommitter)
+	if commitsParts {
+		seams = withTransactionEnds(msgs, seams)
+	}
 	from := 0
 	passBatch := func(to int) error {
 		l.within = seams != nil && seams[to-1] != between
-		if _, ok := l.task.(partCommitter); ok {
+		if commitsParts {
 			l.commitPoints = commitPoints(msgs[from:to], seamsOf(seams, from, to-from))
 			defer func() { l.commitPoints = nil }()
 		}
@@ -58,6 +62,9 @@ func (l *loop) passStream(ctx context.Context, msgs []kafka.Fetched, seams []sea
 			to := end
 			if l.saved != nil {
 				to = from + untilIncident(msgs[from:end])
+			}
+			if commitsParts && seams != nil {
+				to = from + untilCommit(seams[from:to], l.open.staged)
 			}
 			if err := passBatch(to); err != nil {
 				return err

@@ -3,6 +3,7 @@ package pipelinetest
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -154,4 +155,28 @@ func observeAccounts(t *testing.T, target *database) *accountObserver {
 		}
 	})
 	return o
+}
+
+// A truncation keeps only its own transaction, and the two beside it, on one connection.
+func TestBacklogAroundATruncation(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	c := startSplitCluster(t, 1, "a")
+	c.write("CREATE TABLE accounts (id int PRIMARY KEY, amount int, seat int)",
+		"INSERT INTO accounts SELECT n, 0, n FROM generate_series(0, 4999) n")
+	c.startCopy("", `every: "off"`)
+	slowDown(t, c.tg.sql)
+	observeAccounts(t, c.tg.sql)
+	c.command("pause", "copy")
+	c.write(`DO $$BEGIN FOR i IN 1..1000 LOOP
+		UPDATE accounts SET amount = 1 WHERE id = 2 * i;
+		IF i % 300 = 0 THEN TRUNCATE t; END IF;
+		UPDATE accounts SET amount = -1 WHERE id = 2 * i + 1;
+		COMMIT; END LOOP; END$$`)
+	c.command("resume", "copy")
+	c.requireEqual("copy", c.source, c.tg)
+	const beside = "SELECT count(*) FROM accounts WHERE xmin IN (SELECT xmin FROM accounts WHERE id IN (600, 601))"
+	if rows, _ := strconv.Atoi(c.tg.sql.answer(t, beside)); rows == 0 || rows > 6 {
+		t.Errorf("the truncation's transaction has written %d rows", rows)
+	}
 }
