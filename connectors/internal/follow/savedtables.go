@@ -145,6 +145,11 @@ func (t *savedTables) attempt(ctx context.Context, table string, step func() err
 
 // add has save copy rows to the table of an incident.
 func (t *savedTables) add(ctx context.Context, of savedFor, save func(to Destination) error) error {
+	return t.addOfShard(ctx, of, "", save)
+}
+
+// addOfShard is add for the rows of one shard. An empty shard stands for any rows.
+func (t *savedTables) addOfShard(ctx context.Context, of savedFor, shard string, save func(Destination) error) error {
 	return t.attempt(ctx, of.copyName, func() error {
 		// Other columns need another table. A new connector has other notes, and so other tables too.
 		id := []any{t.f.tc.Connector, of.incident}
@@ -152,6 +157,11 @@ func (t *savedTables) add(ctx context.Context, of savedFor, save func(to Destina
 			id = append(id, s.Layout.Columns)
 		}
 		table, err := t.entry(ctx, of, t.f.savedName(of.copyName, fmt.Sprint(id...)))
+		if _, exists := t.known[table.Name]; !exists {
+			table.Shard = shard
+		} else if table.Shard != shard {
+			table.Shard = ""
+		}
 		if err == nil {
 			err = t.store(ctx, table, true)
 		}
@@ -266,9 +276,13 @@ func (t *savedTables) countAll(ctx context.Context) error {
 }
 
 // isFollowed reports whether one of the later tables belongs to another incident. An incident saves
-// each key once, so that one may replace a row that has returned, without saving it.
+// each key once, so that one may replace a row that has returned, without saving it. It cannot
+// if both incidents concern different shards.
 func isFollowed(table guard.SavedTable, later []guard.SavedTable) bool {
-	isOther := func(other guard.SavedTable) bool { return other.Kind == "" && other.Incident != table.Incident }
+	isOther := func(other guard.SavedTable) bool {
+		isApart := table.Shard != "" && other.Shard != "" && other.Shard != table.Shard
+		return other.Kind == "" && other.Incident != table.Incident && !isApart
+	}
 	return table.Kind == "" && slices.ContainsFunc(later, isOther)
 }
 

@@ -26,8 +26,8 @@ func startShards(t *testing.T, kind string) shardRun {
 			"CREATE TABLE other (id int PRIMARY KEY)")
 		r.shards, sources = append(r.shards, shard), append(sources, fmt.Sprintf("{name: s%d, url: %q}", i, shard.url()))
 	}
-	r.apply(fmt.Sprintf("{pipeline: copy, shard_column: shard, sources: [%s], targets: [{url: %q}], verify: {every: 'off'}}",
-		strings.Join(sources, ", "), r.tg.url))
+	r.apply(fmt.Sprintf("{pipeline: copy, shard_column: shard, sources: [%s], targets: [{url: %q}], "+
+		"verify: {every: 'off'}}", strings.Join(sources, ", "), r.tg.url))
 	r.awaitSpread()
 	return r
 }
@@ -44,7 +44,8 @@ func (r shardRun) writeAll(statement string) {
 }
 
 func (r shardRun) rowsOfShard(i int) []row {
-	return slices.DeleteFunc(r.rowsOf("t"), func(one row) bool { return textOf(one["shard"]) != fmt.Sprintf("s%d.public.t", i) })
+	shard := fmt.Sprintf("s%d.public.t", i)
+	return slices.DeleteFunc(r.rowsOf("t"), func(one row) bool { return textOf(one["shard"]) != shard })
 }
 
 func (r shardRun) requireShards() {
@@ -52,8 +53,8 @@ func (r shardRun) requireShards() {
 	r.wait("copy")
 	for i, shard := range r.shards {
 		original, tables := readSQL(r.t, shard, []string{"t"})["t"], shard.tables(r.t)
-		isMerged := func(tbl table) bool { return tbl.name == "t" }
-		check(r.t, compare(tables[slices.IndexFunc(tables, isMerged)], original, content{rows: r.rowsOfShard(i)}, r.tg.mappings))
+		merged := tables[slices.IndexFunc(tables, func(tbl table) bool { return tbl.name == "t" })]
+		check(r.t, compare(merged, original, content{rows: r.rowsOfShard(i)}, r.tg.mappings))
 	}
 }
 
@@ -143,4 +144,21 @@ func TestStatusOfSpreadTasks(t *testing.T) {
 	if now := len(r.parsedStatus().Problems); now != problems || now == 0 {
 		t.Errorf("the single task had %d problems, and now the status is:\n%s", problems, r.status())
 	}
+}
+
+// Each shard's reload is an incident of its own. Its saved rows are only those that have differed.
+func TestReloadOfShardsSavesDifferences(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	r := startShards(t, "postgres")
+	execute(t, r.tg.sql.db, "UPDATE t SET v = 1 WHERE id <= 2")
+	r.command("table", "reload", "copy", "t")
+	r.requireShards()
+	r.await("six saved rows", func() bool {
+		var rows int64
+		for _, saved := range r.parsedStatus().SavedRows {
+			rows += saved.Rows
+		}
+		return rows == 6
+	})
 }

@@ -41,9 +41,10 @@ var gate = []suite{
 				TestProtect TestHeldTablesContinue TestFunctionContracts
 				TestRecipeValidate/mariadb TestRecipeNotify/mariadb TestRecipeAudit/mariadb TestRecipePublish/postgres
 				TestStoredByVersion5 TestControlStoredByVersion5 TestOrdersStoredByVersion5`,
-			"connectors/mysqlcdc":       "TestRefusals TestCompressedTransaction",
-			"connectors/postgrescdc":    "TestRefusals TestConfirmedWhenDurable TestBigTransaction",
-			"connectors/sqlsink":        "TestRunsCommitStatesOfTheSource TestStreamRunsWithDependentRows TestTableCases/*/" + guardCases,
+			"connectors/mysqlcdc":    "TestRefusals TestCompressedTransaction",
+			"connectors/postgrescdc": "TestRefusals TestConfirmedWhenDurable TestBigTransaction",
+			"connectors/sqlsink": "TestRunsCommitStatesOfTheSource TestStreamRunsWithDependentRows " +
+				"TestTableCases/*/" + guardCases,
 			"connectors/clickhousesink": "TestLateDeleteLeavesNewerRows TestTableCases/*/" + guardCases,
 			"connectors/searchsink":     "TestTableCases/" + guardCases,
 			"connectors/iceberg/sink":   "TestTableCases/*/" + guardCases,

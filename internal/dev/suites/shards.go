@@ -234,7 +234,7 @@ var pipelineShards = []suite{
 		tests: selection{
 			pipelinetest: `
 				TestParallelWritesKeepTheSum TestShardsSpreadOverTasks TestSlowShardDelaysOnlyItself
-				TestStatusOfSpreadTasks`,
+				TestStatusOfSpreadTasks TestReloadOfShardsSavesDifferences TestBacklogAroundATruncation`,
 		},
 	},
 	{

@@ -28,6 +28,8 @@ type SavedTable struct {
 	Name  string `json:"name"`
 	Copy  string `json:"copy"`
 	Table string `json:"table"`
+	// Shard is set if the incident concerns only the rows of that shard.
+	Shard string `json:"shard,omitempty"`
 	// Incident is a result of IncidentID.
 	Incident    string    `json:"incident"`
 	Kind        SavedKind `json:"kind,omitempty"`
