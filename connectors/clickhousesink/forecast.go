@@ -81,7 +81,7 @@ func (db *session) describe(ctx context.Context, from systemTable, expressions, 
 	return answer[table], nil
 }
 
-// query is that of the server.
+// query sends a statement to the server. Any statement but a SELECT ends the forecast.
 func (db *session) query(ctx context.Context, q string) ([][]string, error) {
 	if db.forecast != nil && !strings.HasPrefix(q, "SELECT") {
 		db.forecast = nil

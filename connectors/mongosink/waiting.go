@@ -70,8 +70,8 @@ func (w *waiting) newQueue(name string, info collectionInfo) *queue {
 	}
 }
 
-// direct returns the collections whose writes are known to need no queue. With several tasks, that
-// takes a look at each.
+// direct returns the collections whose writes are known to need no queue. With several tasks, the
+// sink must first read each collection's queue.
 func (w *waiting) direct(all []target) []target {
 	return slices.DeleteFunc(slices.Clone(all), func(to target) bool {
 		q := w.queues[to.coll]

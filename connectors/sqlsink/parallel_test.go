@@ -473,7 +473,8 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 	s := pgServer(t)
 	k := s.parallelSink(t, 1, 4)
 	mustPutAll(t, k, backlog(simple(), 0, 4, "v"))
-	const sessions = "SELECT count(*) FROM pg_stat_activity WHERE datname=current_database() AND application_name='millrace'"
+	const sessions = "SELECT count(*) FROM pg_stat_activity " +
+		"WHERE datname=current_database() AND application_name='millrace'"
 	testkit.Eventually(t, time.Minute, "only the task's own session is left", func() error {
 		if n := s.value(t, sessions); n != "1" {
 			return fmt.Errorf("%s sessions", n)

@@ -182,8 +182,8 @@ func (c *crew) run(ctx context.Context, g *errgroup.Group) {
 	g.Go(runner.Guard(c.Logger, func() error { return c.shadows(ctx, toShadows) }))
 }
 
-// endCallsBy is pool.endCallsBy for all versions. It does not wait for the door, behind which the
-// shares of a canary may be changing.
+// endCallsBy is pool.endCallsBy for all versions. It does not take the lock crew.door, which a
+// change of a canary's shares may hold for long.
 func (c *crew) endCallsBy(end time.Time) {
 	c.pool.endCallsBy(end)
 	if p := c.canaryPool.Load(); p != nil {

@@ -6,5 +6,5 @@
 //
 // The topic is only a cache. A result belongs to the hash of its whole input, so a lost, late or
 // old entry can cost a call, but cannot change a row. That hash is also the entry's encryption key:
-// only a reader that has the input can read the result.
+// a reader needs the input and the pipeline's secret to read the result.
 package finished

@@ -5,7 +5,7 @@ import "time"
 // causeMemory is about how long a cause counts.
 const causeMemory = 5 * time.Second
 
-// cause is the place at which a load's lead stands.
+// cause names the stage before which most of a load's rows wait.
 type cause struct {
 	sink, reader string
 	isReading    bool

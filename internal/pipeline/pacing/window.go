@@ -112,7 +112,7 @@ func (w *window) deliver(now time.Time, bytes int64, newest start) {
 	switch {
 	case newest.isProbe:
 		w.latency, w.readTime, w.probedAt = took, newest.readTime, now
-		w.rate, w.isProbing = max(w.rate, rate), false // so small a lead cannot show that the sink is slower
+		w.rate, w.isProbing = max(w.rate, rate), false // a probe is too small to prove a lower rate
 	case w.isProbing:
 	default:
 		w.rate, w.latency, w.readTime = rate, min(w.latency, took), min(w.readTime, newest.readTime)

@@ -111,7 +111,7 @@ func (n *rowRepairer[K, P, T]) repair(ctx context.Context, r *connectors.RepairR
 	}
 }
 
-// repairChunk repairs the first keys of a request, and removes the others from it.
+// repairChunk repairs the first keys of a request, and shortens the request to these keys.
 func (n *rowRepairer[K, P, T]) repairChunk(ctx context.Context, c Conn[K, P, T], r *connectors.RepairRequest) error {
 	l, err := n.lookUpIdle(ctx, c, r.Table)
 	if err != nil {

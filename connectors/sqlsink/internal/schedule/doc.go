@@ -6,8 +6,8 @@
 // passes only through states that the source had (I3).
 //
 //	run 0: write ──► commit
-//	run 1: write ──► wait ──► keys that run 0 also has ──► commit
-//	run 2: write ──► wait ──► keys that run 0 also has ──► wait ──► keys of run 1 ──► commit
+//	run 1: write ──► wait ──► keys of run 0 ──► commit
+//	run 2: write ──► wait ──► keys of run 0 ──► wait ──► keys of run 1 ──► commit
 //
 // Batch.Cut makes the runs, a Window orders their statements, and the Tuner chooses their size and
 // the number of connections.
