@@ -10,6 +10,10 @@ import (
 	"github.com/millrace/millrace/internal/api"
 )
 
+// shardWorkerShare is the part of a core for each worker. With 15 %, the databases and Kafka fill two
+// cores before three workers are at their limit.
+const shardWorkerShare = 0.05
+
 // shardedCopy is a pipeline that merges the table t1 of several databases.
 type shardedCopy struct {
 	shards []*workload
@@ -57,7 +61,7 @@ func (t *trial) startShardedCopy(ctx context.Context, shards, workers int) (c *s
 		c.shards = append(c.shards, w)
 		spec.Sources = append(spec.Sources, api.PipelineSource{Name: fmt.Sprint("s", i), URL: w.from.url()})
 	}
-	nodes, err := t.env.startFleet(ctx, workers, cpuLimit{share: workerShare})
+	nodes, err := t.env.startFleet(ctx, workers, cpuLimit{share: shardWorkerShare})
 	if err != nil {
 		return nil, err
 	}
@@ -116,6 +120,7 @@ func (c *shardedCopy) measureBurst(ctx context.Context, changes int) (float64, e
 
 // backlogMemory compares a node's peak memory for ten times the backlog with that for the backlog.
 func (t *trial) backlogMemory(ctx context.Context, _ string) error {
+	backlog := 4 * t.options.changes // a smaller one ends before the node's buffers are full
 	peakFor := func(changes int) func() (float64, error) {
 		return func() (float64, error) {
 			one := trial{env: t.env, options: t.options}
@@ -124,7 +129,7 @@ func (t *trial) backlogMemory(ctx context.Context, _ string) error {
 		}
 	}
 	for round := range t.options.rounds {
-		peaks, err := inTurn(round, peakFor(10*t.options.changes), peakFor(t.options.changes))
+		peaks, err := inTurn(round, peakFor(10*backlog), peakFor(backlog))
 		if err != nil {
 			return err
 		}
