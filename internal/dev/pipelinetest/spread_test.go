@@ -28,6 +28,7 @@ func startShards(t *testing.T, kind string) shardRun {
 	}
 	r.apply(fmt.Sprintf("{pipeline: copy, shard_column: shard, sources: [%s], targets: [{url: %q}], "+
 		"verify: {every: 'off'}}", strings.Join(sources, ", "), r.tg.url))
+	r.wait("copy") // the events of a late first load would end an earlier spreading
 	r.awaitSpread()
 	return r
 }
