@@ -27,13 +27,13 @@ func inFolders(names []string, do func(at int) error) error {
 		g.Go(func() error {
 			for _, at := range list {
 				if failures[at] = do(at); failures[at] != nil {
-					break
+					return failures[at]
 				}
 			}
 			return nil
 		})
 	}
-	_ = g.Wait() // failures has the errors
+	_ = g.Wait() // it has only one of the failures, and maybe not the earliest
 	return cmp.Or(failures...)
 }
 

@@ -69,8 +69,9 @@ func TestRoundTripsOfAllKinds(t *testing.T) {
 			{"mirror", "*", "1:b;'", nil},
 			{"keyless", "", "1:b;'", nil},
 			{"history", "*", "1:a 1:b;' 2:a", []string{tables.TableShape, string(tables.History)}},
-			{"topics", "*", "1:b;'", []string{tables.RenameEnabled, "false", tables.RetypeEnabled, "false",
-				tables.KeylessEnabled, "false"}},
+			{"topics", "*", "1:b;'", []string{
+				tables.RenameEnabled, "false", tables.RetypeEnabled, "false", tables.KeylessEnabled, "false",
+			}},
 		} {
 			t.Run(c.name, func(t *testing.T) {
 				s, proxy := plain.behindProxy(t)

@@ -45,7 +45,8 @@ func (e saver) saveAll(ctx context.Context, of *State) (mayReplace bool, err err
 	if e.hasStaleRows && e.f.sides == nil {
 		rows.Stamp = of.Ended.Stamp
 	}
-	err = g.saved.addOfShard(ctx, savedFor{of.Target, of.Name, e.incident()}, rows.Shard.Value, func(to Destination) error {
+	subject := savedFor{of.Target, of.Name, e.incident()}
+	err = g.saved.addOfShard(ctx, subject, rows.Shard.Value, func(to Destination) error {
 		return g.archive.SaveAll(ctx, of.Target, rows, to)
 	})
 	obstacle, isUnsaved := errors.AsType[unsavedError](err)

@@ -1,5 +1,6 @@
-// Command bench compares Millrace with Kafka Connect and Debezium from outside: one machine, one database, one table and one broker for
-// both, each alone, in turn, round after round. What counts is what a consumer of the topic gets, never what a system says of itself.
+// Command bench compares Millrace with Kafka Connect and Debezium from outside: one machine, one database,
+// one table and one broker for both, each alone, in turn, round after round. What counts is what a consumer of the
+// topic gets, never what a system says of itself.
 //
 //	make bench                     the whole comparison, about an hour; docs/benchmarks.md gets the tables
 //	go run ./internal/dev/bench -help  parts of it
@@ -24,8 +25,8 @@
 // The part busy counts restarts beside processes that occupy the whole machine. The part frozen
 // measures how long a suspended node stops a copy.
 //
-// A round measures Debezium once and Millrace twice; the two runs of Millrace tell how much of a difference is noise. For each system and
-// table it measures
+// A round measures Debezium once and Millrace twice; the two runs of Millrace tell how much of a difference is
+// noise. For each system and table it measures
 //
 //	snapshot   rows/s of an initial snapshot, from the first fifth of the rows to the last row
 //	catch-up   rows/s of the binlog that grew while the connector was stopped, likewise
@@ -36,8 +37,9 @@
 // and checks that each row came exactly once. The part sink measures the sql sink beside Debezium's JDBC sink and the
 // target's own loader. The part decoder measures PostgreSQL's decoding of its log, which limits the postgres source.
 //
-// With -parts function it measures records of 550 bytes on their way from a full topic through a function that passes them on into another topic, exactly once: how many a
-// second, and the processor time that each takes. With -parts call it measures what the function adds to the latency of a single record, in less than a minute. "none" is a
+// With -parts function it measures records of 550 bytes on their way from a full topic through a function that passes
+// them on into another topic, exactly once: how many a second, and the processor time that each takes. With -parts
+// call it measures what the function adds to the latency of a single record, in less than a minute. "none" is a
 // transform without a process, so the difference is what the call by gRPC takes:
 //
 //	go run ./internal/dev/bench -parts function

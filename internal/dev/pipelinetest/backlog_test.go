@@ -3,6 +3,7 @@ package pipelinetest
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -20,10 +21,8 @@ func (n node) awaitBacklog(what string, holds func(api.PipelineBacklog) bool) {
 		if err := json.Unmarshal(text, &status); err != nil {
 			return err
 		}
-		for _, b := range status.Backlogs {
-			if holds(b) {
-				return nil
-			}
+		if slices.ContainsFunc(status.Backlogs, holds) {
+			return nil
 		}
 		return fmt.Errorf("backlogs: %+v", status.Backlogs)
 	})

@@ -14,8 +14,8 @@ import (
 	"github.com/millrace/millrace/internal/api"
 )
 
-// behindMin is the lag, and the amount of work, from which on a task has a backlog.
-const behindMin = 2 * time.Second
+// smallestLag is the lag, and the amount of work, from which on a task has a backlog.
+const smallestLag = 2 * time.Second
 
 // Connector is a member of a pipeline with its reports.
 type Connector struct {
@@ -102,7 +102,7 @@ func (c Connector) taskBacklog(t api.TaskProgress) *api.PipelineBacklog {
 	w := t.Recent
 	if t.State != "RUNNING" {
 		// A source that does not run cannot measure its backlog. The problems name it.
-		if c.Role == api.RoleSource || t.LagRecords <= 0 || t.LagMS < behindMin.Milliseconds() {
+		if c.Role == api.RoleSource || t.LagRecords <= 0 || t.LagMS < smallestLag.Milliseconds() {
 			return nil
 		}
 		return &api.PipelineBacklog{Limit: c.ownLimit(), Part: c.Part, Trend: api.TrendStalled}
@@ -121,7 +121,7 @@ func (c Connector) taskBacklog(t api.TaskProgress) *api.PipelineBacklog {
 	switch {
 	case t.Stalled != nil:
 		b.Trend = api.TrendStalled
-	case w.TrendMS < trendMin.Milliseconds():
+	case w.TrendMS < shortestTrend.Milliseconds():
 		b.Trend = api.TrendUnknown
 	case w.BacklogChange < 0:
 		b.Trend = api.TrendCatchingUp
@@ -137,10 +137,10 @@ func (c Connector) taskBacklog(t api.TaskProgress) *api.PipelineBacklog {
 // isBehind reports whether a task has a backlog of its own. The changes that a sink gets from a lagging
 // source are old too, but few of them wait for the sink.
 func isBehind(w *api.RecentWork) bool {
-	if w.LagMS < behindMin.Milliseconds() || w.Backlog <= 0 {
+	if w.LagMS < smallestLag.Milliseconds() || w.Backlog <= 0 {
 		return false
 	}
-	return w.BacklogUnit != api.UnitRecords || w.Backlog*w.SpanMS >= int64(w.RecordsIn)*behindMin.Milliseconds()
+	return w.BacklogUnit != api.UnitRecords || w.Backlog*w.SpanMS >= int64(w.RecordsIn)*smallestLag.Milliseconds()
 }
 
 func (c Connector) ownLimit() api.Limit {
@@ -247,7 +247,7 @@ func named(all []Connector, name string) Connector {
 // rowsPerMS returns the rate of all tasks of a source, or 0 if it is not known yet.
 func (c Connector) rowsPerMS() (rate float64) {
 	for _, t := range c.Tasks {
-		if w := t.Recent; w != nil && w.SpanMS >= trendMin.Milliseconds() {
+		if w := t.Recent; w != nil && w.SpanMS >= shortestTrend.Milliseconds() {
 			rate += float64(w.RecordsIn) / float64(w.SpanMS)
 		}
 	}

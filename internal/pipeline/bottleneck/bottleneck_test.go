@@ -172,7 +172,8 @@ func TestEstimateAfterABurst(t *testing.T) {
 		})
 		task := api.TaskProgress{State: "RUNNING", Recent: recent}
 		sink := Connector{Role: api.RoleTarget, Part: "dw", Tasks: []api.TaskProgress{task}}
-		got, want := describe(Find([]Route{{Connectors: []Connector{sink}}}, nil)), ""
+		got := describe(Find([]Route{{Connectors: []Connector{sink}}}, nil))
+		var want string
 		switch {
 		case second < 2 || second > 98:
 			want = "none"

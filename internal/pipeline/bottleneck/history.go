@@ -12,8 +12,8 @@ const (
 	sampleEvery = 500 * time.Millisecond
 	// workSpan is the time over which waits count, and trendSpan that of a backlog's trend.
 	workSpan, trendSpan = 5 * time.Second, 20 * time.Second
-	// trendMin is the shortest time that shows a trend.
-	trendMin = 4 * time.Second
+	// shortestTrend is the shortest time that shows a trend.
+	shortestTrend = 4 * time.Second
 )
 
 // Waits are the times that a task has spent on each stage.
@@ -75,7 +75,7 @@ func (h *History) trendStart(now Sample) Sample {
 			peak = s
 		}
 	}
-	if now.At.Sub(peak.At) >= trendMin/2 {
+	if now.At.Sub(peak.At) >= shortestTrend/2 {
 		return peak
 	}
 	return oldest

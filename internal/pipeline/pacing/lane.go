@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// stallMin is the shortest time without progress after which a reader counts as stalled.
-	stallMin = 10 * time.Second
+	// shortestStall is the shortest time without progress after which a reader counts as stalled.
+	shortestStall = 10 * time.Second
 	// gatherStall is the same for a sink that commits only whole files, by default every five minutes.
 	gatherStall = 15 * time.Minute
 	// marksMax bounds the marks of a lane (I8).
@@ -160,7 +160,7 @@ func (l *lane) mergeSmallest() bool {
 
 // isStalled reports whether a reader has loaded rows before it, and has not advanced for long.
 func (l *lane) isStalled(now time.Time) bool {
-	patience := max(stallMin, 3*l.window.leadTime())
+	patience := max(shortestStall, 3*l.window.leadTime())
 	if l.route.Floor >= l.limits.Bytes {
 		patience = gatherStall
 	}

@@ -23,11 +23,11 @@ func (r Route) Sink() string { return r.Hops[len(r.Hops)-1].Reader }
 
 // String returns the route as an item of the key stream.readers: READER[>TOPIC>READER]...=FLOOR.
 func (r Route) String() string {
-	text := r.Hops[0].Reader
+	names := []string{r.Hops[0].Reader}
 	for _, hop := range r.Hops[1:] {
-		text += ">" + hop.Topic + ">" + hop.Reader
+		names = append(names, hop.Topic, hop.Reader)
 	}
-	return text + "=" + strconv.FormatInt(r.Floor, 10)
+	return strings.Join(names, ">") + "=" + strconv.FormatInt(r.Floor, 10)
 }
 
 // ParseRoute reads the result of Route.String. topic is the source's stream topic. An earlier

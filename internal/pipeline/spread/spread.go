@@ -30,8 +30,8 @@ const (
 	// TasksMax limits the connections to a target.
 	TasksMax = 16
 	// A change of the number of tasks delays all sources for a moment. So each gathering doubles the
-	// pause before the next spreading, unless the tasks have run for pauseMax.
-	pauseMin, pauseMax = 15 * time.Second, 5 * time.Minute
+	// pause before the next spreading, unless the tasks have run for longestPause.
+	shortestPause, longestPause = 15 * time.Second, 5 * time.Minute
 )
 
 // Tasks returns the number of tasks for a target. Each worker gets equally many if the sources allow it.
@@ -78,9 +78,9 @@ func (p *Policy) Note(tasks int, now time.Time) {
 	switch {
 	case tasks > 1:
 		p.spreadAt = now
-	case now.Sub(p.spreadAt) >= pauseMax:
+	case now.Sub(p.spreadAt) >= longestPause:
 		p.gatheredAt, p.pause = now, 0
 	default:
-		p.gatheredAt, p.pause = now, min(max(pauseMin, 2*p.pause), pauseMax)
+		p.gatheredAt, p.pause = now, min(max(shortestPause, 2*p.pause), longestPause)
 	}
 }

@@ -359,10 +359,13 @@ func (n *tableReader[K, P, T]) resumeAt(id K, t *Table[T]) Progress {
 	return Progress{}
 }
 
-// gone ends the read of a table that is not there any more, when the stream has come to where it went: had it got another name there, what is left to
-// read is under that (Moved).
+// gone ends the read of a table that is not there any more, when the stream has reached its removal.
+// If the table was renamed there, the remaining rows are read under the new name (Moved).
 func (n *tableReader[K, P, T]) gone(ctx context.Context, c Conn[K, P, T], r *reading[K, T]) error {
-	k := &chunk[K, P]{id: r.id, pass: r.pass, epoch: r.epoch, batch: cdc.NewBatch(), last: true, onDemand: r.onDemand, result: make(chan bool, 1)}
+	k := &chunk[K, P]{
+		id: r.id, pass: r.pass, epoch: r.epoch, batch: cdc.NewBatch(), last: true, onDemand: r.onDemand,
+		result: make(chan bool, 1),
+	}
 	var err error
 	if k.at, err = c.End(ctx); err != nil {
 		return err

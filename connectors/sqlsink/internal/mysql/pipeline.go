@@ -218,7 +218,7 @@ func (m *mysqlDatabase) CommitSmall(ctx context.Context, batch sqldb.SmallBatch)
 	}
 	conn, err := m.db.Conn(ctx)
 	if err != nil {
-		return false, nil //nolint:nilerr // Begin connects again, and explains the error
+		return false, nil // Begin connects again, and explains the error
 	}
 	defer conn.Close()
 	complete, _ := p.send(ctx, conn)

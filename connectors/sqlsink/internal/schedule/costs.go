@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// runRecordsMin and runTimeMin are the least work that repays a transaction of its own.
+	// runRecordsMin and shortestRun are the least work that repays a transaction of its own.
 	runRecordsMin = 16
-	runTimeMin    = 20 * time.Millisecond
+	shortestRun   = 20 * time.Millisecond
 	// statementCost is about what the server needs for a statement, apart from its rows. Each run has a
 	// statement for each of its tables.
 	statementCost = 150 * time.Microsecond
@@ -42,7 +42,7 @@ func (c costs) widthFor(records, tables int) int {
 	work := time.Duration(records) * c.write
 	byCommits := int(math.Sqrt(float64(work) / float64(2*c.commit)))
 	byStatements := 1 + int(work/(4*time.Duration(max(tables, 1))*statementCost))
-	return max(1, min(byCommits, byStatements, int(work/runTimeMin), records/runRecordsMin))
+	return max(1, min(byCommits, byStatements, int(work/shortestRun), records/runRecordsMin))
 }
 
 // runRecords returns the size of a run that lasts at least so long, and long enough for the other

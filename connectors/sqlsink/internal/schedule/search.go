@@ -8,7 +8,7 @@ const (
 	// trialAgeMax is how long a trial waits for a batch that is large enough for its second plan.
 	trialAgeMax = 10 * time.Second
 	// The pause between two trials doubles with each that finds nothing better.
-	pauseMin, pauseMax = time.Second, 2 * time.Minute
+	shortestPause, longestPause = time.Second, 2 * time.Minute
 	// More connections must be gainMin times as fast. Fewer may be lossMax times as slow. The gap
 	// keeps the width from following noise.
 	gainMin, lossMax = 1.2, 1.1
@@ -120,6 +120,6 @@ func (s *search) narrow(failed int, now time.Time) {
 }
 
 func (s *search) wait(now time.Time) {
-	s.pause = min(max(pauseMin, 2*s.pause), pauseMax)
+	s.pause = min(max(shortestPause, 2*s.pause), longestPause)
 	s.nextAt = now.Add(s.pause)
 }

@@ -11,8 +11,8 @@ const (
 	// runTime is the usual time of a run. A plan has at most runsPerConnection runs for each connection.
 	runTime           = 500 * time.Millisecond
 	runsPerConnection = 4
-	// patienceMin is also PostgreSQL's default wait before it looks for a deadlock.
-	patienceMin = time.Second
+	// leastPatience is also PostgreSQL's default wait before it looks for a deadlock.
+	leastPatience = time.Second
 	// slowWrite is the time for a change from which on a target waits, or works hard.
 	slowWrite = 200 * time.Microsecond
 	// failuresMax is the number of failed plans in a row after which the tuner pauses.
@@ -79,7 +79,7 @@ func (t *Tuner) isStale(now time.Time) bool {
 // Plan returns the runs for the next records of a batch. All records before from are committed.
 func (t *Tuner) Plan(b *Batch, from int, now time.Time) Plan {
 	plan := t.choosePlan(b, from, now)
-	plan.Patience = patienceMin + patienceFactor*t.costs.commit
+	plan.Patience = leastPatience + patienceFactor*t.costs.commit
 	return plan
 }
 

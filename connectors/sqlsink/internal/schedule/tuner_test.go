@@ -151,7 +151,7 @@ func TestTunerPausesAfterFailures(t *testing.T) {
 	if failures != failuresMax {
 		t.Errorf("the tuner gives up after %d failures", failures)
 	}
-	k.now = k.now.Add(pauseMax)
+	k.now = k.now.Add(longestPause)
 	if k.speedup(waiting, 2); k.tuner.Width() != 16 {
 		t.Errorf("the tuner returns to %d connections", k.tuner.Width())
 	}

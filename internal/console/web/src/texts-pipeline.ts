@@ -96,8 +96,8 @@ export const pipelineEn = {
     limit: 'Limited by',
     limits: {
       source: (part: string) => `the source (${part})`,
-      step: (_part: string) => 'a step',
-      kafka: (_part: string) => 'Kafka',
+      step: () => 'a step',
+      kafka: () => 'Kafka',
       target: (part: string) => `the target (${part})`,
     },
     rateLimit: (part: string) => `the rate limit (${part})`,
