@@ -224,7 +224,7 @@ func (l *loop) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause er
 		return nil
 	}
 	l.tables.report(l.durable) // the rest of the batch may take long
-	return l.tables.save(ctx) // I2: before the offset moves past the message
+	return l.tables.save(ctx)  // I2: before the offset moves past the message
 }
 
 // causeText returns an error's text for notes and the status.
