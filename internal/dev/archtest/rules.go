@@ -127,7 +127,7 @@ var rules = []rule{
 	},
 	{
 		from:  []string{"internal/pipeline/pacing"},
-		allow: []string{"std:fmt", "std:slices", "std:strconv", "std:strings", "std:time"},
+		allow: []string{"std:fmt", "std:math", "std:slices", "std:strconv", "std:strings", "std:time"},
 		why:   "the pace of loads is a pure function, which a simulation runs against slow and distant sinks",
 	},
 	{
