@@ -73,7 +73,7 @@ func TestReleasedSDKs(t *testing.T) {
 				got := results(t, f, in...)
 				p, want := pipe.ProfileOf(f), pipe.Profile{}
 				if release == "c68b41e1" { // Its SDKs are the first that report a profile.
-					want = pipe.Profile{Concurrency: max(1, p.Concurrency), ChangeTime: p.ChangeTime}
+					want = pipe.Profile{Concurrency: max(1, p.Concurrency), Spare: p.Spare, ChangeTime: p.ChangeTime}
 				}
 				if calls := o.Usage.Message().Invocations; p != want || calls != 1 {
 					t.Errorf("the profile is %+v, after %d calls", p, calls)
