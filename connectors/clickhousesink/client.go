@@ -22,7 +22,7 @@ import (
 	"github.com/millrace/millrace/internal/network/httpclient"
 )
 
-// server is what a task needs of ClickHouse. It is safe for concurrent use.
+// server is a task's ClickHouse client. It is safe for concurrent use.
 type server interface {
 	// query runs a statement and returns the rows of its answer, if it has any.
 	query(ctx context.Context, q string) ([][]string, error)

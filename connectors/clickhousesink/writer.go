@@ -87,7 +87,7 @@ func (bw *batchWriter) flush(ctx context.Context) (err error) {
 	return nil
 }
 
-// changedTableError means that somebody has changed or dropped a table.
+// changedTableError means that a table was altered or dropped outside the task.
 type changedTableError struct {
 	error
 	table string

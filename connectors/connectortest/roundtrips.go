@@ -33,8 +33,7 @@ type RoundTrips struct {
 const (
 	// roundTripDelay keeps an early answer from splitting a long request in two.
 	roundTripDelay = 20 * time.Millisecond
-	// spareRoundTrips allows for the requests that read ahead for several tables, and for those that
-	// are split by their size.
+	// spareRoundTrips allows for read-ahead requests, and for large requests that are split.
 	spareRoundTrips = 6
 )
 

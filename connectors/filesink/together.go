@@ -26,7 +26,8 @@ func inFolders(names []string, do func(at int) error) error {
 	for _, list := range folders {
 		g.Go(func() error {
 			for _, at := range list {
-				if failures[at] = do(at); failures[at] != nil {
+				failures[at] = do(at)
+				if failures[at] != nil {
 					return failures[at]
 				}
 			}
@@ -52,7 +53,7 @@ func (p *part) sealAll(ctx context.Context, files []*file) ([]sealed, error) {
 	})
 }
 
-// publishRest gives the files of p.rest their names. Those that fail stay there.
+// publishRest gives the files in p.rest their final names. Failed files stay in p.rest.
 func (p *part) publishRest(ctx context.Context) error {
 	names, isDone := make([]string, len(p.rest)), make([]bool, len(p.rest))
 	for at, s := range p.rest {

@@ -292,7 +292,7 @@ func (t *task) writeInOrder(ctx context.Context, tgt target, writes []write) (gu
 	return guilty, err
 }
 
-// flush tries to write the direct collections together. writeTo gets the others, and those that fail.
+// flush tries to write the direct collections together. Other and failed collections go to writeTo.
 func (t *task) flush(
 	ctx context.Context, direct []target, writeTo func(context.Context, target, []write) ([]error, error),
 ) error {

@@ -30,7 +30,8 @@ func (s *spreader) run(ctx context.Context, service *Service, o observation) err
 		if !m.hasSeveralSources() {
 			continue
 		}
-		if policies[m.Name] = s.policies[m.Name]; policies[m.Name] == nil {
+		policies[m.Name] = s.policies[m.Name]
+		if policies[m.Name] == nil {
 			policies[m.Name] = &spread.Policy{}
 		}
 		facts := o.spreadFacts(m, service.cluster.Workers())

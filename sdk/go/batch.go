@@ -142,7 +142,8 @@ func (s *Server) handleChange(ctx context.Context, in *transformv1.Change, state
 			out, fields, spare = &transformv1.Change{}, nil, nil
 		}
 		out.Op, out.Table, out.Key, out.Topic = made.Op, made.Table, made.Key, made.Topic
-		if out.Row, err = made.Row.appendFields(fields, in.Row, given, spare); err != nil {
+		out.Row, err = made.Row.appendFields(fields, in.Row, given, spare)
+		if err != nil {
 			return nil, err
 		}
 		m.fields = m.change.Row

@@ -16,7 +16,7 @@ type waitMeter struct {
 	since time.Time
 }
 
-// update ends the present wait, and begins the one that the open operations show.
+// update ends the current wait, and starts the next one based on the open operations.
 func (m *waitMeter) update(ops map[int]op, now time.Time) {
 	elapsed := now.Sub(m.since)
 	switch m.on {

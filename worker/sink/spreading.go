@@ -12,7 +12,7 @@ import (
 )
 
 // sourceSpreader is a sink whose tasks can write the rows of different sources to the same tables. It
-// calls TaskContext.RequireSingleTask before any other change of what its tasks share.
+// calls TaskContext.RequireSingleTask before any other change of its tasks' shared state.
 type sourceSpreader interface{ SpreadsSources() }
 
 // spreading tells the leader whether a sink with several sources needs a single task.

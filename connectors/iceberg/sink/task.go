@@ -451,8 +451,8 @@ func (t *task) maintain(ctx context.Context, tables []*target) error {
 }
 
 const (
-	// A catalog needs requests for each table. requestsAtOnce bounds the tables that mostly wait for
-	// it, and writersAtOnce those that also need much memory and processor time.
+	// A catalog needs requests for each table. requestsAtOnce limits concurrent catalog requests.
+	// writersAtOnce limits concurrent table writes, which also need much memory and processor time.
 	requestsAtOnce = 16
 	writersAtOnce  = 4
 	// smallCommitBytes is the size of the changes up to which a commit mostly waits.

@@ -11,7 +11,7 @@ import (
 type Forecaster interface {
 	// TableOf returns the table for a record's rows, or "". It does no I/O. A wrong answer only costs time.
 	TableOf(r *record.Record) string
-	// ExpectTables lets the target read together what it needs to write to several tables. It leaves
+	// ExpectTables lets the target read the metadata of several tables together. It leaves
 	// the error of a single table to that table's rows.
 	ExpectTables(ctx context.Context, tables []string) error
 }

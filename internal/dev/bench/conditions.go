@@ -134,7 +134,8 @@ func (t *trial) rows(usual int) int { return cmp.Or(t.options.rows, usual) }
 // newSide creates an empty database on a server.
 func (t *trial) newSide(ctx context.Context, serverName string) (s side, err error) {
 	s.database = uniqueName()
-	if s.server, err = t.env.database(ctx, serverName); err != nil {
+	s.server, err = t.env.database(ctx, serverName)
+	if err != nil {
 		return s, err
 	}
 	s.db, err = s.create(ctx, s.database)
@@ -162,11 +163,13 @@ func (s *side) release(ctx context.Context) error {
 // newWorkload creates a source with rows, and an empty target unless to is empty.
 func (t *trial) newWorkload(ctx context.Context, from, to string, tables, rows int) (w *workload, err error) {
 	w = &workload{tables: tables, rows: max(1, rows/max(1, tables))}
-	if w.from, err = t.newSide(ctx, from); err != nil {
+	w.from, err = t.newSide(ctx, from)
+	if err != nil {
 		return nil, err
 	}
 	if to != "" {
-		if w.to, err = t.newSide(ctx, to); err != nil {
+		w.to, err = t.newSide(ctx, to)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -201,7 +204,8 @@ func (t *trial) startOn(
 	ctx context.Context, nodes *system, spec api.PipelineSpec, system string,
 ) (p *runningPipeline, err error) {
 	t.atEnd(func(ctx context.Context) error { return errors.Join(nodes.stop(), t.env.deleteTopics(ctx, spec.Name)) })
-	if spec.Steps, err = t.env.maskStep(ctx, nodes, system); err != nil {
+	spec.Steps, err = t.env.maskStep(ctx, nodes, system)
+	if err != nil {
 		return nil, err
 	}
 	if _, err := api.NewClient(nodes.url).CreatePipeline(ctx, spec); err != nil {
@@ -234,7 +238,8 @@ func rateOf(ctx context.Context, changes int, list ...func(context.Context) erro
 func inTurn(round int, ours, baseline func() (float64, error)) (values [2]float64, err error) {
 	for i := range 2 {
 		at := (i + round) % 2
-		if values[at], err = [2]func() (float64, error){ours, baseline}[at](); err != nil {
+		values[at], err = [2]func() (float64, error){ours, baseline}[at]()
+		if err != nil {
 			break
 		}
 	}

@@ -1,6 +1,6 @@
 // Command bench compares Millrace with Kafka Connect and Debezium from outside: one machine, one database,
-// one table and one broker for both, each alone, in turn, round after round. What counts is what a consumer of the
-// topic gets, never what a system says of itself.
+// one table and one broker for both, each alone, in turn, round after round. A consumer of the topic takes
+// the measurements; the systems' own metrics are not used.
 //
 //	make bench                     the whole comparison, about an hour; docs/benchmarks.md gets the tables
 //	go run ./internal/dev/bench -help  parts of it
@@ -10,7 +10,7 @@
 //
 //	go run ./internal/dev/bench -parts copy -routes postgres-postgres -systems pipeline,subscription -rounds 1
 //
-// The part conditions measures what loopback and a warm cache hide: a distant target, a target that
+// The part conditions measures costs hidden by loopback and a warm cache: a distant target, a target that
 // waits, random keys, a load beside changes, shards, and the memory for a long backlog:
 //
 //	go run ./internal/dev/bench -parts conditions -conditions distance:postgres:1000,waiting:hot -rounds 1

@@ -47,7 +47,8 @@ func (t *trial) shardedFleets(ctx context.Context, variant string) error {
 
 func (t *trial) startShardedCopy(ctx context.Context, shards, workers int) (c *shardedCopy, err error) {
 	c = &shardedCopy{}
-	if c.target, err = t.newSide(ctx, durablePostgres); err != nil {
+	c.target, err = t.newSide(ctx, durablePostgres)
+	if err != nil {
 		return nil, err
 	}
 	spec := api.PipelineSpec{

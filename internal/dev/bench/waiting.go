@@ -97,7 +97,8 @@ func (t *trial) besideReplica(ctx context.Context, _ string) error {
 		return err
 	}
 	replica := side{server: w.to.server, database: w.from.database}
-	if replica.db, err = replica.open(replica.database); err != nil { // it connects at its first use
+	replica.db, err = replica.open(replica.database) // it connects at its first use
+	if err != nil {
 		return err
 	}
 	t.atEnd(func(ctx context.Context) error {
@@ -127,7 +128,8 @@ func (t *trial) throughFunction(ctx context.Context, _ string) error {
 		return err
 	}
 	plain := *masked
-	if plain.to, err = t.newSide(ctx, clickHouse); err != nil {
+	plain.to, err = t.newSide(ctx, clickHouse)
+	if err != nil {
 		return err
 	}
 	masked.system = asGo

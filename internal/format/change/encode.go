@@ -113,7 +113,8 @@ func (c *Codec) Encode(m *kafka.Fetched, from *Change, r Result, subject string)
 // encodeCanal gives a message the value of changes, or a draft if one is wanted and possible.
 func (c *Codec) encodeCanal(out *kafka.Message, changes []record.Record, asDraft bool) (err error) {
 	if asDraft {
-		if out.Draft = c.encoder.Draft(changes); out.Draft != nil {
+		out.Draft = c.encoder.Draft(changes)
+		if out.Draft != nil {
 			return nil
 		}
 	}

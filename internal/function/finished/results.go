@@ -36,7 +36,7 @@ type recentResult struct {
 	result []byte
 }
 
-// Results has the recent results of a task, and those that earlier tasks have left. The zero value
+// Results has the recent results of a task, and the saved results of earlier tasks. The zero value
 // is empty. It is not safe for concurrent use.
 type Results struct {
 	// recent has the oldest first.

@@ -3,7 +3,7 @@
 //
 // Each task sums up its waits and its backlog with a History. The leader passes these reports to Find.
 // A backlog builds up before the slowest connector of a route, and that connector's largest wait names
-// the stage. A paced load builds up no backlog, so its source says for whom it waits.
+// the stage. A paced load builds up no backlog, so its source reports the slow reader.
 package bottleneck
 
 import (

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// glanceTablesMin is the number of tables from which on a glance is worth its second read of
-	// those that differ. glanceTablesMax bounds the work of one.
+	// glanceTablesMin is the smallest number of tables for which a glance pays off: it reads
+	// differing tables twice. glanceTablesMax limits the tables of one glance.
 	glanceTablesMin = 4
 	glanceTablesMax = 1000
 	// spareRows lets a table be larger than twice its estimate. A glance reads no more of it.

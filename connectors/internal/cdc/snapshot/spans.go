@@ -81,7 +81,8 @@ func (n *spanReader[K, P, T]) assign(
 	if r.where == keysOnly { // no sink gets these rows
 		pace = cdc.Pace{}
 	}
-	if sp.ticket, sp.limit, err = pace.ReserveRows(ctx, r.limit(rows), r.rowBytes()); err != nil {
+	sp.ticket, sp.limit, err = pace.ReserveRows(ctx, r.limit(rows), r.rowBytes())
+	if err != nil {
 		return 0, err
 	}
 	if sp.gap || r.isSmall { // its end is given, and a lower limit would only cut it

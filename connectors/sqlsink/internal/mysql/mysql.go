@@ -590,7 +590,8 @@ func (m *mysqlTransaction) update(
 ) (found int64, err error) {
 	statements := make([]string, len(list))
 	for i, c := range list {
-		if statements[i] = updateText(tgt, c); statements[i] == "" {
+		statements[i] = updateText(tgt, c)
+		if statements[i] == "" {
 			return m.updateEach(ctx, tgt, s, list)
 		}
 	}
