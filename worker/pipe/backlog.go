@@ -130,6 +130,15 @@ func (w *backlog) next(now time.Time, size int) *call {
 	case w.isDestination:
 		shape.Fits = untilKeyRepeats()
 	}
+	return w.start(now, shape)
+}
+
+// nextUnordered starts a call of up to size changes that do not wait for each other. CanStart must be true.
+func (w *backlog) nextUnordered(now time.Time, size int) *call {
+	return w.start(now, dispatch.Shape[slot]{Changes: size})
+}
+
+func (w *backlog) start(now time.Time, shape dispatch.Shape[slot]) *call {
 	c := &call{jobs: w.Next(now, shape)}
 	c.in = messagesOf(c.jobs.Jobs)
 	return c

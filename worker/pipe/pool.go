@@ -56,7 +56,7 @@ type poolOptions struct {
 //
 //	submit ──► backlog (the dispatcher) ──► schedule ──► instances ──► outcomes, in their batches
 //
-// An instance of a function that waits gets many concurrent calls of one message. Any other instance
+// An instance of a function that waits gets many small, concurrent calls. Any other instance
 // gets one large call at a time. Batches may finish in any order.
 type pool struct {
 	poolOptions
@@ -295,13 +295,22 @@ func (p *pool) guard(run func() error) {
 
 func (p *pool) nextCall(now time.Time, in *instance, want int) *call {
 	if p.speed.waits() && in.concurrency > 1 {
-		c := p.work.next(now, 1)
+		c := p.work.nextUnordered(now, p.waitingCallSize(now, in))
 		c.slots = max(in.concurrency, in.openChanges+1)
 		return c
 	}
 	counts := p.work.Counts()
 	instances := max(want, p.instances.countWorking()+1)
 	return p.work.next(now, p.speed.callSize(counts.Ready+counts.Blocked, instances, p.scale))
+}
+
+// waitingCallSize returns the size of a call of a function that waits. Changes share a call only if
+// the instance runs them concurrently within its own limit, and no cap makes its slots scarce.
+func (p *pool) waitingCallSize(now time.Time, in *instance) int {
+	if p.scale.hasCaps() || in.spare == 0 || !p.work.hasRowConcurrency {
+		return 1
+	}
+	return p.speed.sharedCallSize(now)
 }
 
 // run makes a call, and records its results.
@@ -340,6 +349,7 @@ func (p *pool) run(in *instance, c *call) error {
 			p.speed.noteProfile(profile, p.backlog.isSerial)
 		}
 		p.speed.observe(c, out, now.Sub(began))
+		p.speed.noteStraggler(now, now.Sub(began))
 		p.instances.growth.finished += c.jobs.Changes
 		if cause := p.work.finish(now, c, out); cause != nil {
 			p.showRetry(now, fmt.Errorf("%w: %w", errNotYet, cause))

@@ -3,6 +3,7 @@ package pipe
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,6 +63,59 @@ func TestSpareCallsFillHandlersWithinTheCap(t *testing.T) {
 			used := total * callTime.Seconds() / callsMax / time.Since(began).Seconds()
 			if openMax > callsMax || used < usedMin {
 				t.Errorf("concurrency %d: up to %d calls in flight, and on average %.2f of the cap", concurrency, openMax, used)
+			}
+		})
+	}
+}
+
+// rowWaiter runs the messages of a call concurrently, as the SDKs do, and counts the calls.
+type rowWaiter struct {
+	distantWaiter
+	calls *atomic.Int64
+}
+
+func (rowWaiter) TakesDrafts() bool { return true }
+
+func (f rowWaiter) Apply(ctx context.Context, in []kafka.Fetched) ([]Outcome, error) {
+	f.calls.Add(1)
+	var handlers sync.WaitGroup
+	for i := range in {
+		handlers.Go(func() { _, _ = f.distantWaiter.Apply(ctx, in[i:i+1]) })
+	}
+	handlers.Wait()
+	return keepAll(len(in)), nil
+}
+
+func TestChangesShareCallsOnlyAtHighRates(t *testing.T) {
+	t.Parallel()
+	const total = 20_000
+	for name, x := range map[string]struct {
+		concurrency, callsMax int
+		hasStragglers         bool
+		callsMin, callsLimit  int
+	}{
+		"high rate":  {concurrency: 500, callsMin: total / sharedMax, callsLimit: total / 4},
+		"low rate":   {concurrency: 10, callsMin: total, callsLimit: total},
+		"cap":        {concurrency: 500, callsMax: 500, callsMin: total, callsLimit: total},
+		"stragglers": {concurrency: 128, hasStragglers: true, callsMin: total * 3 / 4, callsLimit: total},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var calls atomic.Int64
+			handler := waiter{x.concurrency, func(_ context.Context, m *kafka.Fetched) (Outcome, error) {
+				if x.hasStragglers && m.Offset%100 == 0 {
+					time.Sleep(2 * time.Second)
+				}
+				time.Sleep(50 * time.Millisecond)
+				return Outcome{Action: Keep}, nil
+			}}
+			plan := handler.plan()
+			plan.Scale.CallsMax = x.callsMax
+			plan.Open = func(context.Context) (Function, error) {
+				return rowWaiter{distantWaiter{handler, make(chan struct{}, x.concurrency)}, &calls}, nil
+			}
+			pump(t, (&deployment{plan: plan}).inline(t, windowDeps()), input(total, someKey).in)
+			if got := int(calls.Load()); got < x.callsMin || got > x.callsLimit {
+				t.Errorf("%s: %d calls, want %d to %d", name, got, x.callsMin, x.callsLimit)
 			}
 		})
 	}

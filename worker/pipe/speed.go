@@ -16,6 +16,11 @@ const (
 	// briefWait is the handler's time below which a round trip matters, and a rate is quick to
 	// measure.
 	briefWait = 250 * time.Millisecond
+	// Up to sharedMax changes of a waiting function share a call, if an instance finishes so many within
+	// sharedTime. At such rates, a call for each change would cost more than the handler.
+	sharedMax, sharedTime = 16, 2 * time.Millisecond
+	// stragglerPause is how long a call of more than stuckTime keeps changes from sharing calls.
+	stragglerPause = time.Minute
 )
 
 // speed estimates the cost of a function's changes, and sizes its calls.
@@ -26,6 +31,8 @@ type speed struct {
 	// concurrency and changeTime come from the latest Profile.
 	concurrency int
 	changeTime  time.Duration
+	// stragglerAt is the end of the latest call that took more than stuckTime.
+	stragglerAt time.Time
 }
 
 func (s *speed) noteProfile(p Profile, isSerial bool) {
@@ -45,6 +52,22 @@ func (s *speed) waits() bool {
 
 // waitsBriefly reports whether the function is known to wait, and finishes several calls a second.
 func (s *speed) waitsBriefly() bool { return s.waits() && s.changeTime > 0 && s.changeTime < briefWait }
+
+// sharedCallSize returns how many changes of a waiting function should share a call. A call ends with
+// its slowest change, so a function with stragglers gets a call for each change.
+func (s *speed) sharedCallSize(now time.Time) int {
+	if !s.waitsBriefly() || now.Sub(s.stragglerAt) < stragglerPause {
+		return 1
+	}
+	finished := int(time.Duration(s.concurrency) * sharedTime / s.changeTime)
+	return max(1, min(finished, s.concurrency/sharedMax, sharedMax))
+}
+
+func (s *speed) noteStraggler(now time.Time, took time.Duration) {
+	if took > stuckTime {
+		s.stragglerAt = now
+	}
+}
 
 // isSlow reports whether the function waits or computes for long.
 func (s *speed) isSlow() bool { return s.waits() || s.cost() >= slowChange }
