@@ -137,6 +137,8 @@ linters:
         text: .
       - path: ^internal/format/convert/(canal_fast|fold|unfold)\.go$
         text: .
+      - path: ^connectors/postgrescdc/(publication|slotcheck)\.go$
+        text: .
       - path: ^internal/dev/archtest/rules\.go$
         text: .
       - linters: [lll]
