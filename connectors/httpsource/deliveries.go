@@ -109,6 +109,15 @@ func (a *allPages) readPage(
 		return nil, false, err
 	}
 	a.records += int64(len(items))
+	if !more && a.mode == modePage {
+		// A missed page would delete its rows from a complete copy.
+		if more, err = a.findHidden(ctx, next, a.complete); err != nil {
+			return nil, false, err
+		}
+		if more { // the page now counts as full
+			return a.readPage(ctx, p, emit)
+		}
+	}
 	// An API may have smaller pages than paging.size asks for, so only an empty page is the last.
 	return next, more || a.mode == modeOffset && len(items) > 0, emit(b.Records)
 }

@@ -389,7 +389,7 @@ func TestAnswersThatDoNotFit(t *testing.T) {
 		"no key":             {`[{"x":1}]`, nil, "record.key.pointer"},
 		"no time":            {`[{"id":1}]`, []string{Mode, modeTimestamp, RecordCursor, "/at"}, "record.cursor.pointer"},
 		"newest first":       {`[{"id":2,"at":"2026-01-02T00:00:00+02:00"},{"id":1,"at":"2026-01-01T21:00:00Z"}]`, []string{Mode, modeTimestamp, RecordCursor, "/at", Size, "2"}, "newest first"},
-		"all of one time":    {`[{"id":2,"at":7},{"id":1,"at":7}]`, []string{Mode, modeTimestamp, RecordCursor, "/at", Size, "2"}, "raise that value"},
+		"all of one time":    {`[{"id":2,"at":7},{"id":1,"at":7}]`, []string{Mode, modeTimestamp, RecordCursor, "/at", Size, "2", SizeParameter, ""}, "cannot get past"},
 		"link to other host": {`[{"id":1}]`, []string{Mode, modeLink}, "another host"},
 		"link in the answer": {
 			`{"data":[{"id":1}],"next":"http://elsewhere.example/x?secret=hush"}`,
@@ -453,7 +453,7 @@ func TestFullPageOfOneTime(t *testing.T) {
 	r := &run{}
 	fails := func() {
 		t.Helper()
-		s := r.open(t, configOf(a.URL, modeTimestamp))
+		s := r.open(t, configOf(a.URL, modeTimestamp, SizeParameter, ""))
 		defer s.Close()
 		for {
 			b, err := poll(t, s, 20*time.Second)
@@ -461,7 +461,7 @@ func TestFullPageOfOneTime(t *testing.T) {
 				r.commit(t, b)
 				continue
 			}
-			if err == nil || !strings.Contains(err.Error(), "more items have the same time than "+Size) {
+			if err == nil || !strings.Contains(err.Error(), "cannot get past the time 2000") {
 				t.Errorf("%v", err)
 			}
 			return
@@ -528,6 +528,9 @@ func TestRestartUnchanged(t *testing.T) {
 			var answers, spared atomic.Int64
 			srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 				w.Header().Set("Date", changed.Add(time.Hour).Format(http.TimeFormat))
+				if q.FormValue("since") == "2" || q.FormValue("limit") == "100" { // a probe behind the end
+					return
+				}
 				w.Header().Set(header[0], value)
 				if q.Header.Get(header[1]) == value {
 					spared.Add(1)

@@ -41,6 +41,15 @@ func (s *source) request(p *position) (string, error) {
 	return u.String(), nil
 }
 
+// itemsOf returns the items of a response in any encoding.
+func (s *source) itemsOf(resp *webclient.Response) ([]json.RawMessage, error) {
+	body, err := webclient.UTF8(resp.Body, resp.Header.Get("Content-Type"))
+	if err != nil {
+		return nil, fmt.Errorf("the answer: %w", err)
+	}
+	return s.items(body)
+}
+
 // items reads the items of an answer, each on one line.
 func (s *source) items(body []byte) ([]json.RawMessage, error) {
 	if len(bytes.TrimSpace(body)) == 0 {
@@ -94,14 +103,11 @@ func mark(b []byte) string {
 
 // advance returns which items of an answer are new at a place, the place after them, and whether there is more to ask for at once.
 func (s *source) advance(p *position, resp *webclient.Response) (fresh []json.RawMessage, next *position, more bool, err error) {
-	body, err := webclient.UTF8(resp.Body, resp.Header.Get("Content-Type"))
-	if err != nil {
-		return nil, nil, false, fmt.Errorf("the answer: %w", err)
-	}
-	items, err := s.items(body)
+	items, err := s.itemsOf(resp)
 	if err != nil {
 		return nil, nil, false, err
 	}
+	s.limit.largest = max(s.limit.largest, len(items))
 	same := &position{Mode: s.mode, At: p.At, ETag: resp.Header.Get("ETag"), Modified: modified(resp.Header)}
 	switch s.mode {
 	case modeNone:
@@ -117,7 +123,8 @@ func (s *source) advance(p *position, resp *webclient.Response) (fresh []json.Ra
 		if len(items) == 0 {
 			return nil, same, false, nil
 		}
-		return items, &position{Mode: s.mode, At: strconv.FormatInt(at+int64(len(items)), 10)}, s.size == 0 || len(items) >= s.size, nil
+		more = s.size == 0 || len(items) >= s.size || s.limit.mayBeFull(len(items))
+		return items, &position{Mode: s.mode, At: strconv.FormatInt(at+int64(len(items)), 10)}, more, nil
 	case modeTimestamp:
 		return s.since(p, same, items)
 	}
@@ -134,11 +141,12 @@ func (s *source) advance(p *position, resp *webclient.Response) (fresh []json.Ra
 	if err != nil {
 		return nil, nil, false, err
 	}
-	if to != "" && to != p.At {
-		return fresh, &position{Mode: s.mode, At: to}, true, nil
-	}
-	if same.Seen = len(items); len(items) > 0 {
+	same.Seen, same.Last = len(items), p.Last
+	if len(items) > 0 {
 		same.Last = mark(items[len(items)-1])
+	}
+	if to != "" && to != p.At {
+		return fresh, &position{Mode: s.mode, At: to, Last: same.Last}, true, nil
 	}
 	return fresh, same, false, nil
 }
@@ -179,7 +187,7 @@ func (s *source) following(p *position, items []json.RawMessage, resp *webclient
 		}
 		return text, nil
 	case modePage:
-		if len(items) < s.size {
+		if len(items) < s.fullPage() {
 			return "", nil
 		}
 		at, err := number(p.At)
@@ -249,19 +257,18 @@ func (s *source) since(p, same *position, items []json.RawMessage) (fresh []json
 	}
 	all := make([]timed, len(items))
 	for i, item := range items {
-		v, err := webclient.Point(item, s.recordCursor)
-		text, ok := "", false
-		if err == nil {
-			text, ok = webclient.Text(v)
-		}
-		if !ok || text == "" {
+		text := s.timeOf(item)
+		if text == "" {
 			return nil, nil, false, fmt.Errorf("item %d of the response has no value at %s (%s), so the source cannot store its position", i, s.recordCursor, RecordCursor)
 		}
 		all[i] = timed{text, item}
 	}
 	full := s.size > 0 && len(items) >= s.size
-	if full && compare(all[0].at, all[len(all)-1].at) > 0 {
-		return nil, nil, false, fmt.Errorf("the API sorts items newest first, and the page is full, so the source would miss older items: make the API sort by %s in ascending order", s.recordCursor)
+	looksFull := s.givenSize == 0 && isUsualLimit(len(items)) && s.limit.mayBeFull(len(items))
+	if (full || looksFull) && compare(all[0].at, all[len(all)-1].at) > 0 {
+		return nil, nil, false, fmt.Errorf("the API sorts items newest first, and its %d items seem to fill a page, so the "+
+			"source would miss older items: make the API sort by %s in ascending order, or set %s above all of its items",
+			len(items), s.recordCursor, Size)
 	}
 	slices.SortStableFunc(all, func(a, b timed) int { return compare(a.at, b.at) })
 	next = &position{Mode: s.mode, At: p.At, Marks: slices.Clone(p.Marks), ETag: same.ETag, Modified: same.Modified}
@@ -282,17 +289,13 @@ func (s *source) since(p, same *position, items []json.RawMessage) (fresh []json
 			next.Marks = append(next.Marks, m)
 		}
 	}
-	switch {
-	case full && len(fresh) == 0:
-		return nil, nil, false, fmt.Errorf("the source cannot get past the time %s: more items have the same time than %s=%d allows; raise that value",
-			p.At, Size, s.size)
-	case len(next.Marks) > marksMax:
+	if len(next.Marks) > marksMax {
 		return nil, nil, false, fmt.Errorf("more than %d items have the time %s, so the source cannot continue there: %s is not precise enough", marksMax, next.At, RecordCursor)
 	}
 	if next.At != p.At || full { // they were another request's, or there is more than the answer had room for
 		next.ETag, next.Modified = "", ""
 	}
-	return fresh, next, full, nil
+	return fresh, next, len(fresh) > 0 && (full || s.limit.mayBeFull(len(items))), nil
 }
 
 // compare compares numbers as numbers, times as times and anything else as text.

@@ -16,7 +16,7 @@ type position struct {
 	Mode string `json:"mode"`
 	// At is the cursor, page number, offset, link or time that the next request asks for; empty: none.
 	At string `json:"at,omitempty"`
-	// Seen items of that page are done, and Last is the mark of the last of them.
+	// Seen items of that page are done. Last is the mark of the last item that is done, on any page.
 	Seen int    `json:"seen,omitempty"`
 	Last string `json:"last,omitempty"`
 	// Marks are those of the items at the time At that are done.

@@ -37,7 +37,14 @@ type source struct {
 	out    chan *connectors.Batch
 	drain  chan struct{} // has a Drain that run has not seen yet
 
-	requests, records int64 // owned by run
+	// givenSize is paging.size. size grows if more items have the same time.
+	givenSize   int
+	setFindings func(check string, findings ...connectors.Finding)
+
+	// run owns the rest.
+	requests, records int64
+	limit             pageLimit
+	bound             timeBound
 }
 
 var _ connectors.SourceTask = (*source)(nil)
@@ -49,6 +56,7 @@ func (s *source) configure(tc connectors.SourceContext) (err error) {
 	}
 	s.log, s.report = tc.Logger, tc.Report
 	s.url, s.topic, s.mode, s.size, s.sizeParameter = v.String(webclient.URL), v.String(Topic), v.String(Mode), int(v.Int(Size)), v.String(SizeParameter)
+	s.givenSize, s.setFindings = s.size, tc.SetFindings
 	s.parameter = cmp.Or(v.String(Parameter), parameters[s.mode])
 	s.itemsAt, s.cursorAt, s.recordKey, s.recordCursor, s.interval = v.String(Items), v.String(NextCursor), v.String(RecordKey), v.String(RecordCursor), v.Duration(Interval)
 	s.decode = tc.Config["transforms"] != ""
@@ -116,30 +124,28 @@ func (s *source) Close() error {
 
 // run asks again and again, from p on.
 func (s *source) run(ctx context.Context, p *position) error {
-	for draining := false; ; {
-		resp, err := s.ask(ctx, p)
+	// hasRelocated lasts until the end of the list. If a new cursor is refused too, it has not expired.
+	for draining, hasRelocated := false, false; ; {
+		fresh, next, more, err := s.readAt(ctx, p, draining)
+		if !hasRelocated && s.mayHaveExpired(p, err) {
+			next, err = s.relocate(ctx, p, err)
+			more, hasRelocated = true, true
+		}
+		hasRelocated = hasRelocated && more
 		if err != nil {
 			return err
 		}
-		more := false
-		if resp != nil {
-			var fresh []json.RawMessage
-			var next *position
-			if fresh, next, more, err = s.advance(p, resp); err != nil {
-				return fmt.Errorf("%s: %w", webclient.Endpoint(s.url), err)
+		if len(fresh) > 0 || next.At != p.At {
+			b, err := s.batch(fresh, next)
+			if err != nil {
+				return err
 			}
-			if len(fresh) > 0 || next.At != p.At {
-				b, err := s.batch(fresh, next)
-				if err != nil {
-					return err
-				}
-				if err := s.send(ctx, b); err != nil {
-					return err
-				}
+			if err := s.send(ctx, b); err != nil {
+				return err
 			}
-			p = next
-			s.records += int64(len(fresh))
 		}
+		p = next
+		s.records += int64(len(fresh))
 		s.tell(p, more)
 		if more {
 			continue
@@ -158,6 +164,39 @@ func (s *source) run(ctx context.Context, p *position) error {
 			return ctx.Err()
 		}
 	}
+}
+
+// readAt returns the new items at a position, the position after them, and whether there is more to ask
+// for at once. isUrgent means that a caller waits for the end of the list.
+func (s *source) readAt(
+	ctx context.Context, p *position, isUrgent bool,
+) (fresh []json.RawMessage, next *position, more bool, err error) {
+	ask := s.ask
+	if s.mode == modeTimestamp {
+		ask = s.askByTime
+	}
+	resp, err := ask(ctx, p)
+	if err != nil {
+		return nil, nil, false, err
+	}
+	next = p
+	if resp != nil {
+		fresh, next, more, err = s.advance(p, resp)
+		if err != nil {
+			return nil, nil, false, fmt.Errorf("%s: %w", webclient.Endpoint(s.url), err)
+		}
+	}
+	if len(fresh) > 0 {
+		s.setFindings(cutCheck)
+	}
+	switch {
+	case more:
+	case len(fresh) > 0: // a failed probe must not hold these items back
+		more = s.mode == modePage && s.limit.mayBeFull(next.Seen)
+	default:
+		more, err = s.findHidden(ctx, next, isUrgent)
+	}
+	return fresh, next, more, err
 }
 
 func (s *source) send(ctx context.Context, b *connectors.Batch) error {
