@@ -270,12 +270,22 @@ type PipelineStatus struct {
 	Functions []PipelineFunction `json:"functions,omitempty"`
 	// Backlogs has the targets that are behind, or are loading.
 	Backlogs []PipelineBacklog `json:"backlogs,omitempty"`
+	// SingleTasks has the running targets that write several sources with one task. Notes explains each.
+	SingleTasks []SingleTask `json:"single_tasks,omitempty"`
 	// Replays are the running replays.
 	Replays []Replay `json:"replays,omitempty"`
 	// Comparisons are the running comparisons and repairs.
 	Comparisons []RunningComparison `json:"comparisons,omitempty"`
 	// Actions is nil if the leader runs an earlier release.
 	Actions *PipelineActions `json:"actions,omitempty"`
+}
+
+// SingleTask says why the sources of a pipeline are not spread over several tasks of a target.
+type SingleTask struct {
+	Target string `json:"target"`
+	// Reason is one-writer, one-caller, not-parallel, awaits-source, rounded-values, settling,
+	// keyed-state, ordered-calls, capped-calls, waiting-rows, sharded-cluster or unfinished-design.
+	Reason string `json:"reason"`
 }
 
 // RunningComparison says where a comparison or a repair runs.

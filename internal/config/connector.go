@@ -229,7 +229,7 @@ func common() []configdef.Key {
 		},
 		{
 			Name: MaxRecordsPerSecond, Type: configdef.Int, Default: "0", HasMin: true, Importance: configdef.Low, Group: "Batching",
-			Doc: "Largest number of records per second of one task; 0: no limit.",
+			Doc: "Largest number of records per second of one task, or of a pipeline's target; 0: no limit.",
 		},
 	}
 }

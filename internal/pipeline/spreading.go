@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -58,12 +59,62 @@ func (o observation) spreadFacts(sink Member, workers int) spread.Facts {
 	tasks, _ := strconv.Atoi(sink.Config[config.TasksMax]) // a single task has none
 	facts := spread.Facts{
 		Sources: len(sink.inputs()), Workers: workers, Tasks: max(tasks, 1),
-		Runs: o.runs(sink) && !o.Changing() && !o.CutOver && !o.hasRoundedValues(sink),
+		Runs: o.runs(sink) && !o.Changing() && !o.CutOver, Obstacle: o.spreadObstacle(sink),
 	}
 	for _, task := range o.reports[sink.Name].Tasks {
 		facts.Reports = append(facts.Reports, spread.Report(task.Detail[spread.Detail]))
 	}
 	return facts
+}
+
+func (o observation) spreadObstacle(sink Member) spread.Reason {
+	switch {
+	case sink.AsTarget().Effects:
+		return spread.OneCaller
+	case !canSpread(sink.Config[config.ConnectorClass]):
+		return spread.OneWriter
+	case sink.Config[connectors.StreamParallelKey] != "true":
+		return spread.NotParallel
+	case o.hasRoundedValues(sink):
+		return spread.RoundedValues
+	case o.awaitsFirstLoad(sink):
+		return spread.AwaitsSource
+	}
+	return ""
+}
+
+// awaitsFirstLoad reports whether the table events of a source's first load are still to come, which
+// would gather the tasks again. A running load is no obstacle, because it gains most from more tasks.
+func (o observation) awaitsFirstLoad(sink Member) bool {
+	tasks, hasTables := o.reports[sink.Name].Tasks, map[string]bool{}
+	for _, task := range tasks {
+		for _, t := range task.Tables {
+			hasTables[t.Source] = true
+		}
+	}
+	isStreaming := func(t api.TaskProgress) bool { return t.Detail["phase"] == "streaming" }
+	return slices.ContainsFunc(o.With(api.RoleSource), func(source Member) bool {
+		hasArrived := hasTables[source.Name] || MarkerOf(tasks, source.Name).Passed > 0
+		// The target may get no table of this source.
+		return !hasArrived && !slices.ContainsFunc(o.reports[source.Name].Tasks, isStreaming)
+	})
+}
+
+// showSingleTasks says why running targets with several sources have a single task.
+func (o observation) showSingleTasks(status *api.PipelineStatus) {
+	for _, m := range o.With(api.RoleTarget) {
+		if !m.hasSeveralSources() {
+			continue
+		}
+		facts := o.spreadFacts(m, 0)
+		if !facts.Runs || facts.Tasks > 1 {
+			continue
+		}
+		reason := spread.WhySingle(facts)
+		status.SingleTasks = append(status.SingleTasks, api.SingleTask{Target: m.Part, Reason: string(reason)})
+		note := fmt.Sprintf("Target %q has one task for all sources: %s.", m.Part, reason.Explain())
+		status.Notes = append(status.Notes, note)
+	}
 }
 
 // reportedTables returns the tables of all tasks of a sink. It returns none while a spread task has

@@ -99,9 +99,18 @@ func (b *contractBook) reread(ctx context.Context) (hasRead bool, _ error) {
 	return true, nil
 }
 
-// save returns when the changed contracts are durable. The further tasks of a connector only help
-// with a load, whose tables task 0 also gets.
+// save returns when the changed contracts are durable. All sources of a sink share them, so spread
+// tasks leave each change to the single task. Other further tasks only help with a load, whose
+// tables task 0 also gets.
 func (b *contractBook) save(ctx context.Context) error {
+	if b.HasNews() && b.deps.SingleTask != nil {
+		if err := b.deps.SingleTask(ctx); err != nil {
+			return err
+		}
+	}
+	if b.deps.IsSpread {
+		return nil
+	}
 	return b.Save(func(notes []connectors.Note) error {
 		if !b.isStored() || b.deps.Task > 0 {
 			return nil

@@ -49,7 +49,8 @@ type finishedCalls struct {
 // a replay must call it again. A source needs a secret, because its input is in no topic.
 func loadFinishedCalls(ctx context.Context, d runner.Deps, o *Options) *finishedCalls {
 	isProtected := d.Settings.Stream == "" || d.Settings.ParkSecret != ""
-	if isStep := o.Program && !o.Destination && d.Pipeline != ""; !isStep || !isProtected || d.Task > 0 {
+	isHelper := d.Task > 0 && !d.IsSpread
+	if isStep := o.Program && !o.Destination && d.Pipeline != ""; !isStep || !isProtected || isHelper {
 		return nil
 	}
 	k := &finishedCalls{

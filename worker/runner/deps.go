@@ -180,7 +180,11 @@ type Deps struct {
 	Live *Live
 	// Throttle keeps the task to max.records.per.second.
 	Throttle *Throttle
-	Faults   Faults
+	// IsSpread means that other tasks of a pipeline's sink read its other sources. SingleTask is that
+	// of connectors.TaskContext, and nil outside a sink.
+	IsSpread   bool
+	SingleTask func(context.Context) error
+	Faults     Faults
 }
 
 // TransactionalID is the task's own.

@@ -81,6 +81,8 @@ type Live struct {
 	retryIf atomic.Pointer[func() bool]
 	// finishUnder is the lease of an attempt that finishes its open calls at a stop, or nil.
 	finishUnder atomic.Pointer[Held]
+	// isBlocked is set by BlockUntilStop.
+	isBlocked atomic.Bool
 	// endCalls has the argument of EndCallsOnStop.
 	endCalls atomic.Pointer[func(time.Time)]
 

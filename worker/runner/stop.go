@@ -1,6 +1,9 @@
 package runner
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // restCheckEvery is how often a planned stop looks at the gate and the lease.
 const restCheckEvery = 2 * time.Millisecond
@@ -23,6 +26,19 @@ func (d Deps) EndCallsOnStop(endBy func(time.Time)) {
 	}
 }
 
+// blockedGrace is how long a planned stop lets the open calls of a blocked attempt finish.
+const blockedGrace = 2 * time.Second
+
+// BlockUntilStop waits for the end of ctx, and returns its error. The attempt will never rest, so a
+// planned stop waits only blockedGrace for it.
+func (d Deps) BlockUntilStop(ctx context.Context) error {
+	if d.Live != nil {
+		d.Live.isBlocked.Store(true)
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
 // finishCalls lets an attempt finish its open calls and store its progress, if it has asked for
 // that. It reports whether the attempt has ended meanwhile.
 func (u *Unit) finishCalls(live *Live, done <-chan error) (ended bool) {
@@ -38,7 +54,15 @@ func (u *Unit) finishCalls(live *Live, done <-chan error) (ended bool) {
 		}
 	}
 	endCalls(time.Now().Add(u.Policy.Grace))
+	var giveUpAt time.Time
 	for lease.Check() == nil {
+		if giveUpAt.IsZero() && live.isBlocked.Load() {
+			giveUpAt = time.Now().Add(min(blockedGrace, u.Policy.Grace))
+			endCalls(giveUpAt)
+		}
+		if !giveUpAt.IsZero() && time.Now().After(giveUpAt) {
+			break
+		}
 		if u.Gate.Resting() {
 			endCalls(time.Now()) // inside a source's transaction, a further batch can join at any time
 			if u.Gate.Resting() {

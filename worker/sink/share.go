@@ -83,7 +83,7 @@ func isLoaded(m *kafka.Fetched) bool {
 // beginSharing fences the helpers of an earlier task 0, also if this one has none.
 func (l *loop) beginSharing(ctx context.Context, mine []kafka.TopicPartition, hasHelpers bool) error {
 	sharer, ok := l.task.(loadSharer)
-	if !ok || l.Pipeline == "" || len(mine) != 1 || l.spreading.isSpread {
+	if !ok || l.Pipeline == "" || len(mine) != 1 || l.IsSpread {
 		return nil
 	}
 	if hasHelpers {

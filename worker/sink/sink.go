@@ -66,6 +66,12 @@ func Run(
 	} else if hasHelpers {
 		d.Tasks = 1
 	}
+	d.IsSpread = hasSeveralSources(d) && d.Tasks > 1
+	if d.IsSpread {
+		d.Throttle = d.Throttle.Divide(d.Tasks)
+	}
+	spreading := newSpreading(d, task)
+	d.SingleTask = spreading.requireSingleTask
 	connected, err := d.Connect(ctx)
 	if err != nil {
 		return err
@@ -115,9 +121,8 @@ func Run(
 	defer inline.Close()
 	defer d.Live.Close(task)
 	var saved *savedRows
-	spreading := newSpreading(d, task, function != nil)
 	if err := d.Open(func(tc connectors.TaskContext) error {
-		tc.VoidBelow, tc.Notes, tc.SingleTask = d.VoidBelow, notes, spreading.requireSingleTask
+		tc.VoidBelow, tc.Notes, tc.SingleTask = d.VoidBelow, notes, d.SingleTask
 		if d.Pipeline != "" && !d.Settings.Events {
 			saved = newSavedRows(notes, d.Progress)
 			tc.Notes = saved

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/pipeline/spread"
+	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -15,11 +15,18 @@ import (
 // calls TaskContext.RequireSingleTask before any other change of its tasks' shared state.
 type sourceSpreader interface{ SpreadsSources() }
 
+// singleTaskReasoner is a sourceSpreader that can need a single task for a long time.
+type singleTaskReasoner interface {
+	// SingleTaskReason returns "" if the task may spread. It runs between two inputs, and must not block.
+	SingleTaskReason() spread.Reason
+}
+
 // spreading tells the leader whether a sink with several sources needs a single task.
 type spreading struct {
 	deps runner.Deps
-	// isSpread means that other tasks read other sources, and maySpread that the sink allows that.
-	isSpread, maySpread bool
+	task connectors.SinkTask
+	// maySpread means that the sink and its config allow several tasks.
+	maySpread bool
 	// wasRequired means that the task has needed to be the only one during the present input.
 	// calmSince is the end of the last such input, and belongs to the loop.
 	wasRequired atomic.Bool
@@ -28,50 +35,64 @@ type spreading struct {
 
 func hasSeveralSources(d runner.Deps) bool { return d.Pipeline != "" && len(d.Settings.Topics) > 1 }
 
-// newSpreading leaves out sinks with steps or a rate limit, whose notes and limits belong to one task.
-func newSpreading(d runner.Deps, task connectors.SinkTask, hasSteps bool) *spreading {
+func newSpreading(d runner.Deps, task connectors.SinkTask) *spreading {
 	_, spreads := task.(sourceSpreader)
-	isAllowed := d.Config[connectors.StreamParallelKey] == "true" && d.Config[config.MaxRecordsPerSecond] == ""
-	s := &spreading{deps: d, isSpread: hasSeveralSources(d) && d.Tasks > 1, calmSince: time.Now()}
-	s.maySpread = hasSeveralSources(d) && spreads && isAllowed && !hasSteps
+	maySpread := hasSeveralSources(d) && spreads && d.Config[connectors.StreamParallelKey] == "true"
 	d.Progress.Spread("")
-	return s
+	return &spreading{deps: d, task: task, maySpread: maySpread, calmSince: time.Now()}
 }
 
-// requireSingleTask implements TaskContext.SingleTask.
+// requireSingleTask implements TaskContext.SingleTask. It is safe for concurrent use.
 func (s *spreading) requireSingleTask(ctx context.Context) error {
-	if !s.isSpread {
+	if !s.deps.IsSpread {
 		s.wasRequired.Store(true)
 		s.deps.Progress.Spread("")
 		return nil
 	}
 	s.deps.Logger.Info("the task waits until a single task takes over all sources")
 	s.deps.Progress.Spread(spread.Gather)
-	<-ctx.Done()
-	return ctx.Err()
+	return s.deps.BlockUntilStop(ctx)
 }
 
-// tend runs between two inputs. A held table needs the single task, because its catch-up repeats
-// table events, and a user's request to skip a row names no task. isStaged means that a restart would
-// repeat a large transaction.
-func (s *spreading) tend(ctx context.Context, tables *catalog, isStaged bool) error {
-	if !s.maySpread && !s.isSpread {
+// tend runs between two inputs. isStaged means that a restart would repeat a large transaction.
+func (s *spreading) tend(ctx context.Context, tables *catalog, steps *pipe.Inline, isStaged bool) error {
+	if !s.maySpread && !s.deps.IsSpread {
 		return nil
+	}
+	reason := s.findReason(tables, steps)
+	if s.deps.IsSpread {
+		if reason == "" {
+			return nil
+		}
+		return s.requireSingleTask(ctx)
+	}
+	if s.wasRequired.Swap(false) || reason != "" {
+		s.calmSince = time.Now()
+	}
+	report := spread.Report(reason)
+	if time.Since(s.calmSince) >= spread.Calm && !isStaged {
+		report = spread.Ready
+	}
+	s.deps.Progress.Spread(report)
+	return nil
+}
+
+// findReason returns a lasting need for the single task, or "". Held tables and parked keys have one,
+// because a catch-up repeats table events, and a user's request to skip a row names no task.
+func (s *spreading) findReason(tables *catalog, steps *pipe.Inline) spread.Reason {
+	if reason := steps.SingleTaskReason(); reason != "" {
+		return reason
 	}
 	for t := range tables.holding {
 		if t.openHold() != nil {
-			return s.requireSingleTask(ctx)
+			return spread.WaitingRows
 		}
 	}
-	if s.wasRequired.Swap(false) {
-		s.calmSince = time.Now()
+	if !tables.parked.isEmpty() {
+		return spread.WaitingRows
 	}
-	switch {
-	case s.isSpread:
-	case time.Since(s.calmSince) >= spread.Calm && !isStaged:
-		s.deps.Progress.Spread(spread.Ready)
-	default:
-		s.deps.Progress.Spread("")
+	if task, ok := s.task.(singleTaskReasoner); ok {
+		return task.SingleTaskReason()
 	}
-	return nil
+	return ""
 }

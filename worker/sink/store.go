@@ -139,6 +139,9 @@ func (c *catalog) restore(ctx context.Context) error {
 		}
 		damaged := json.Unmarshal(value, t) != nil || slices.Contains(t.Holds, nil)
 		if _, mine := c.start[t.tp]; !mine {
+			if c.IsSpread && slices.Contains(c.Settings.Topics, t.tp.Topic) { // another task reads it now
+				continue
+			}
 			c.needsAllChanges = c.Settings.Events
 			if c.Settings.Events && c.hasLoadOf(t) {
 				c.loadedElsewhere[t.lastingName()] = true

@@ -17,6 +17,8 @@ type Book struct {
 	accepted map[string][]*acceptance
 	// unsaved has nil for a deleted contract.
 	unsaved map[Key]*Contract
+	// hasNews is the result of HasNews.
+	hasNews bool
 	// isPresent is nil before Retire.
 	isPresent func(step string) bool
 }
@@ -37,6 +39,11 @@ func (b *Book) add(c *Contract) {
 }
 
 func (b *Book) touch(c *Contract) {
+	b.hasNews = true
+	b.markUnsaved(c)
+}
+
+func (b *Book) markUnsaved(c *Contract) {
 	b.unsaved[c.Key] = c
 	if len(c.Columns) > 0 || c.isHeldAsWhole() {
 		b.described[c.Key] = c
@@ -46,7 +53,7 @@ func (b *Book) touch(c *Contract) {
 func (b *Book) remove(c *Contract) {
 	delete(b.contracts, c.Key)
 	delete(b.described, c.Key)
-	b.unsaved[c.Key] = nil
+	b.unsaved[c.Key], b.hasNews = nil, true
 	isSame := func(other *Contract) bool { return other == c }
 	b.byTable[c.Table] = slices.DeleteFunc(slices.Clone(b.byTable[c.Table]), isSame) // a caller ranges over the list
 	if len(b.byTable[c.Table]) == 0 {

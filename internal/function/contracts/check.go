@@ -43,7 +43,7 @@ func (b *Book) Check(step *Step, s Sighting) Verdict {
 	}
 	if latest := s.Shape.names(); len(latest) > 0 && !slices.Equal(latest, c.Latest) {
 		c.Latest = latest
-		b.touch(c)
+		b.markUnsaved(c)
 	}
 	if gets && len(v.Issues) == 0 && c.admit(&step.Needs, s.Shape) {
 		b.touch(c)

@@ -65,6 +65,10 @@ func (b *Book) Restore(notes map[string]json.RawMessage) error {
 	return err
 }
 
+// HasNews reports whether Save would store more than another Contract.Latest. That field alternates
+// between the shapes of a table's shards.
+func (b *Book) HasNews() bool { return b.hasNews }
+
 // Save passes the changed contracts to store, if there are any. No result may be written before it
 // has succeeded.
 func (b *Book) Save(store func([]connectors.Note) error) error {
@@ -83,6 +87,7 @@ func (b *Book) Save(store func([]connectors.Note) error) error {
 		return err
 	}
 	clear(b.unsaved)
+	b.hasNews = false
 	return nil
 }
 

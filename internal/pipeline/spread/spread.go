@@ -1,7 +1,7 @@
 // Package spread decides when the sources of a pipeline spread over several tasks of a target. It is pure.
 //
 // Spread tasks only write rows. All else needs the target's single task: table events, schema changes,
-// saved rows and held tables. A task reports which of the two it needs, and the leader changes the
+// contracts and held rows. A task reports which of the two it needs, and the leader changes the
 // number of tasks. Tasks of two configs never run together (I1), so no task writes during a schema
 // change. See decision 24.
 package spread
@@ -11,7 +11,7 @@ import "time"
 // Detail is the key of a task's Report among its details.
 const Detail = "spread"
 
-// Report is the wish of a task. The zero value asks for no change.
+// Report is the wish of a task, or the Reason of a single task. The zero value asks for no change.
 type Report string
 
 const (
@@ -49,6 +49,8 @@ type Facts struct {
 	Reports []Report
 	// Runs is true if all tasks run, and no change of the pipeline has begun.
 	Runs bool
+	// Obstacle is the leader's reason against spreading. It does not gather spread tasks.
+	Obstacle Reason
 }
 
 // Policy remembers the changes of one target. The zero value is ready to use.
@@ -59,15 +61,16 @@ type Policy struct {
 
 // Wanted returns the number of tasks that the sink should have now.
 func (p *Policy) Wanted(f Facts, now time.Time) int {
+	maySpread := f.Runs && f.Obstacle == ""
 	for _, report := range f.Reports {
 		switch {
 		case f.Tasks > 1 && report == Gather:
 			return 1
-		case f.Tasks == 1 && report == Ready && f.Runs && now.Sub(p.gatheredAt) >= p.pause:
+		case f.Tasks == 1 && report == Ready && maySpread && now.Sub(p.gatheredAt) >= p.pause:
 			return Tasks(f.Sources, f.Workers)
 		}
 	}
-	if f.Tasks > 1 && f.Runs && f.Tasks < min(f.Sources, f.Workers, TasksMax) {
+	if f.Tasks > 1 && maySpread && f.Tasks < min(f.Sources, f.Workers, TasksMax) {
 		return 1 // it then spreads over the new workers, too
 	}
 	return f.Tasks

@@ -38,6 +38,19 @@ func TestWanted(t *testing.T) {
 	}
 }
 
+func TestWhySingle(t *testing.T) {
+	for want, facts := range map[Reason]Facts{
+		Settling:     {Reports: []Report{"a reason of a later release"}},
+		AwaitsSource: {Reports: []Report{Ready}, Obstacle: AwaitsSource},
+		CappedCalls:  {Reports: []Report{Report(CappedCalls)}, Obstacle: AwaitsSource},
+	} {
+		facts.Sources, facts.Tasks, facts.Runs = 2, 1, true
+		if got, tasks := WhySingle(facts), new(Policy).Wanted(facts, time.Now()); got != want || tasks != 1 {
+			t.Errorf("%+v: reason %q and %d tasks, want %q and 1", facts, got, tasks, want)
+		}
+	}
+}
+
 func TestFrequentEventsKeepTheSingleTask(t *testing.T) {
 	var p Policy
 	var pauses []int
