@@ -156,6 +156,9 @@ func (m *mirror) readLayout(ctx context.Context, name string) (*layout, collecti
 }
 
 func (m *mirror) saveLayout(ctx context.Context, l *layout) error {
+	if err := m.tc.RequireSingleTask(ctx); err != nil {
+		return err
+	}
 	filter, upsert := bson.D{{Key: "_id", Value: l.Name}}, options.Replace().SetUpsert(true)
 	_, err := m.db.Collection(catalogName).ReplaceOne(ctx, filter, l, upsert)
 	return explain(err)

@@ -32,7 +32,8 @@ type fence struct {
 	owns bool
 }
 
-func newFence(client *mongo.Client, tc connectors.TaskContext) (*fence, error) {
+// newFence opens one of a connector's sessions. See sessionOf.
+func newFence(client *mongo.Client, tc connectors.TaskContext, sessionName string) (*fence, error) {
 	s, err := client.StartSession()
 	if err != nil {
 		return nil, err
@@ -41,7 +42,7 @@ func newFence(client *mongo.Client, tc connectors.TaskContext) (*fence, error) {
 	if err != nil {
 		return nil, err
 	}
-	name := fmt.Appendf(nil, "millrace:%s/%s/%d/%s", tc.ClusterID, tc.Connector, tc.Task, tc.Config[keyDatabase])
+	name := fmt.Appendf(nil, "millrace:%s/%s/%s/%s", tc.ClusterID, tc.Connector, sessionName, tc.Config[keyDatabase])
 	id := uuid.NewSHA1(uuid.NameSpaceURL, name)
 	state.SessionID = bsoncore.NewDocumentBuilder().AppendBinary("id", session.UUIDSubtype, id[:]).Build()
 	state.TxnNumber = time.Now().UnixNano()

@@ -10,6 +10,8 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/pipeline/spread"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // I1, I4: a write of a task's previous owner does not replace what the next owner has written, also if the previous
@@ -43,6 +45,46 @@ func TestDelayedWrite(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A source moves between tasks with different sessions when a pipeline spreads or gathers them.
+func TestDelayedWriteAroundSpreading(t *testing.T) {
+	srv := testkit.MongoDB(t)
+	db := srv.Database(t)
+	config := map[string]string{
+		keyURI: srv.URL, keyDatabase: db.Name(), "topics": "a,b,c", contract.PipelineKey: "p",
+		connectors.StreamParallelKey: "true",
+	}
+	write := func(k *task, v string) error { return put(t, k, ev(orders(), record.OpUpdate, 1, v)) }
+	start := func(index, tasks int) *task {
+		k := &task{}
+		t.Cleanup(func() { _ = k.Close() })
+		noError(t, k.Open(t.Context(), connectors.TaskContext{Connector: "c", Task: index, Tasks: tasks, Config: config}))
+		noError(t, write(k, "newest"))
+		return k
+	}
+	expectFenced := func(name string, k *task) {
+		if err := write(k, "delayed"); !connectors.WantsRestart(err) {
+			t.Errorf("the write of %s: %v, want a refusal that ends its attempt", name, err)
+		}
+		if docs := fmt.Sprint(contents(t, db.Collection("orders"))); !strings.Contains(docs, "newest") {
+			t.Errorf("the collection holds %s after the write of %s", docs, name)
+		}
+	}
+	single := start(0, 1)
+	last := start(2, 3)
+	expectFenced("the single task", single)
+	first := start(0, 3)
+	noError(t, write(last, "newest"))
+	start(0, 1)
+	expectFenced("the first spread task", first)
+	expectFenced("the last spread task", last)
+
+	cluster := testkit.MongoCluster(t)
+	config[keyURI], config[keyDatabase] = cluster.URL, cluster.Database(t).Name()
+	if reason := start(0, 1).SingleTaskReason(); reason != spread.ShardedCluster {
+		t.Errorf("a sharded cluster has the reason %q", reason)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 var (
 	_ follow.Marker      = (*mirror)(nil)
+	_ follow.TaskMarker  = (*mirror)(nil)
 	_ follow.TableMarker = (*mirror)(nil)
 )
 
@@ -22,21 +23,42 @@ func (m *mirror) ConfirmTarget(ctx context.Context, now bool) error {
 	if err := m.follower.ConfirmTarget(ctx, now); err != nil {
 		return err
 	}
-	if err := m.waiting.check(ctx, now); err != nil || !m.designer.enabled {
+	// A sink spreads only with finished designs.
+	if err := m.waiting.check(ctx, now); err != nil || !m.designer.enabled || isSpread(m.tc) {
 		return err
 	}
 	return m.designer.check(ctx, now)
 }
 
-// markFilter selects the connector's mark among the layouts, whose _id is text.
-func (m *mirror) markFilter() bson.D { return operation("_id", "connector", m.connector) }
+// marker keeps the mark of one task among the layouts, whose _id is text.
+type marker struct {
+	catalog *mongo.Collection
+	filter  bson.D
+}
+
+// MarkerOf implements follow.TaskMarker.
+func (m *mirror) MarkerOf(task int) follow.Marker {
+	id := bson.D{{Key: "connector", Value: m.connector}}
+	if task > 0 {
+		id = append(id, bson.E{Key: "task", Value: task})
+	}
+	return marker{m.db.Collection(catalogName), bson.D{{Key: "_id", Value: id}}}
+}
 
 // ReadMark implements follow.Marker.
-func (m *mirror) ReadMark(ctx context.Context) (int64, error) {
+func (m *mirror) ReadMark(ctx context.Context) (int64, error) { return m.MarkerOf(0).ReadMark(ctx) }
+
+// WriteMark implements follow.Marker.
+func (m *mirror) WriteMark(ctx context.Context, mark int64) error {
+	return m.MarkerOf(0).WriteMark(ctx, mark)
+}
+
+// ReadMark implements follow.Marker.
+func (m marker) ReadMark(ctx context.Context) (int64, error) {
 	var stored struct {
 		Mark int64 `bson:"mark"`
 	}
-	err := m.db.Collection(catalogName).FindOne(ctx, m.markFilter()).Decode(&stored)
+	err := m.catalog.FindOne(ctx, m.filter).Decode(&stored)
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return 0, nil
 	}
@@ -44,9 +66,8 @@ func (m *mirror) ReadMark(ctx context.Context) (int64, error) {
 }
 
 // WriteMark implements follow.Marker.
-func (m *mirror) WriteMark(ctx context.Context, mark int64) error {
-	upsert := options.UpdateOne().SetUpsert(true)
-	_, err := m.db.Collection(catalogName).UpdateOne(ctx, m.markFilter(), operation("$max", "mark", mark), upsert)
+func (m marker) WriteMark(ctx context.Context, mark int64) error {
+	_, err := m.catalog.UpdateOne(ctx, m.filter, operation("$max", "mark", mark), options.UpdateOne().SetUpsert(true))
 	return explain(err)
 }
 

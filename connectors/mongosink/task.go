@@ -39,6 +39,8 @@ type task struct {
 	bypass bool
 	// writesApart means that the server has refused a request for several collections.
 	writesApart bool
+	// isSharded means that the server is a mongos. Only a sink that may spread asks.
+	isSharded bool
 }
 
 var _ connectors.SinkTask = (*task)(nil)
@@ -74,8 +76,10 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	if t.client, err = connect(ctx, v); err != nil {
 		return err
 	}
-	t.fence, err = newFence(t.client, tc)
-	return err
+	if t.fence, err = newFence(t.client, tc, sessionOf(tc)); err != nil {
+		return err
+	}
+	return t.takeOverSources(ctx)
 }
 
 // Put implements connectors.SinkTask.

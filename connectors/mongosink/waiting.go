@@ -43,7 +43,7 @@ type waiting struct {
 
 func (w *waiting) queueOf(ctx context.Context, name string) (*queue, error) {
 	q := w.queues[name]
-	if q != nil && w.m.tc.Tasks <= 1 {
+	if q != nil && !w.isShared() {
 		return q, nil
 	}
 	if q == nil {
@@ -70,12 +70,15 @@ func (w *waiting) newQueue(name string, info collectionInfo) *queue {
 	}
 }
 
-// direct returns the collections whose writes are known to need no queue. With several tasks, the
+// isShared reports whether other tasks write to the queues. Spread tasks leave them to the single task.
+func (w *waiting) isShared() bool { return w.m.tc.Tasks > 1 && !isSpread(w.m.tc) }
+
+// direct returns the collections whose writes are known to need no queue. With shared queues, the
 // sink must first read each collection's queue.
 func (w *waiting) direct(all []target) []target {
 	return slices.DeleteFunc(slices.Clone(all), func(to target) bool {
 		q := w.queues[to.coll]
-		return w.m.tc.Tasks > 1 || q == nil || q.used || q.capped
+		return w.isShared() || q == nil || q.used || q.capped
 	})
 }
 
@@ -290,7 +293,10 @@ func (w *waiting) passOn(ctx context.Context, from, to string) error {
 // replaced meanwhile. The next owner of a task takes its lock over, because the fence rejects the
 // writes of the former one.
 func (w *waiting) withLock(ctx context.Context, q *queue, work func(context.Context) error) error {
-	if w.m.tc.Tasks <= 1 {
+	if err := w.m.tc.RequireSingleTask(ctx); err != nil {
+		return err
+	}
+	if !w.isShared() {
 		return work(ctx)
 	}
 	catalog, id := w.m.db.Collection(catalogName), bson.M{"lock_of": q.side.Name()}

@@ -151,6 +151,9 @@ func (s *sink) connect(ctx context.Context) error {
 	return err
 }
 
+// SpreadsSources lets a pipeline give its sources to several tasks. Ids and notes belong to a topic.
+func (*sink) SpreadsSources() {}
+
 // Put implements connectors.SinkTask.
 func (s *sink) Put(_ context.Context, records []record.Record) error {
 	s.courier.Reset()

@@ -94,6 +94,9 @@ func (s *sink) connect(ctx context.Context) error {
 	return nil
 }
 
+// SpreadsSources lets a pipeline give its sources to several tasks, which share no state.
+func (*sink) SpreadsSources() {}
+
 // Put implements connectors.SinkTask.
 func (s *sink) Put(_ context.Context, records []record.Record) error {
 	s.courier.Reset()

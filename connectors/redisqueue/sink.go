@@ -85,6 +85,9 @@ func (s *sink) Open(ctx context.Context, tc connectors.TaskContext) error {
 	return err
 }
 
+// SpreadsSources lets a pipeline give its sources to several tasks. Each topic has its own offset and epoch.
+func (*sink) SpreadsSources() {}
+
 // key names the place of a partition's offset.
 func (s *sink) key(tp connectors.TopicPartition) string {
 	return s.v.String(Offsets) + s.tc.Connector + ":" + tp.Topic + ":" + strconv.Itoa(int(tp.Partition))

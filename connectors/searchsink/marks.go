@@ -13,6 +13,7 @@ import (
 
 var (
 	_ follow.Marker      = (*task)(nil)
+	_ follow.TaskMarker  = (*task)(nil)
 	_ follow.TableMarker = (*task)(nil)
 )
 
@@ -27,18 +28,40 @@ func (t *task) ConfirmTarget(ctx context.Context, now bool) error {
 	return nil
 }
 
-// markPath returns the path of the document whose version is the connector's mark.
-func (t *task) markPath() string {
+// SpreadsSources lets a pipeline give its sources to several tasks. The versions of documents belong
+// to a source's topic, so they reject the late writes of any task.
+func (*task) SpreadsSources() {}
+
+// marker keeps the mark of one task as the version of a document.
+type marker struct {
+	t    *task
+	path string
+}
+
+// MarkerOf implements follow.TaskMarker.
+func (t *task) MarkerOf(task int) follow.Marker {
 	sum := sha256.Sum256([]byte(t.tc.Connector))
-	return fmt.Sprintf("%s/_doc/mark-%x", pathOf(t.v.String(keyVersions)), sum[:16])
+	path := fmt.Sprintf("%s/_doc/mark-%x", pathOf(t.v.String(keyVersions)), sum[:16])
+	if task > 0 {
+		path = fmt.Sprintf("%s-%d", path, task)
+	}
+	return marker{t, path}
 }
 
 // ReadMark implements follow.Marker.
-func (t *task) ReadMark(ctx context.Context) (int64, error) {
+func (t *task) ReadMark(ctx context.Context) (int64, error) { return t.MarkerOf(0).ReadMark(ctx) }
+
+// WriteMark implements follow.Marker.
+func (t *task) WriteMark(ctx context.Context, mark int64) error {
+	return t.MarkerOf(0).WriteMark(ctx, mark)
+}
+
+// ReadMark implements follow.Marker.
+func (m marker) ReadMark(ctx context.Context) (int64, error) {
 	var got struct {
 		Version int64 `json:"_version"`
 	}
-	err := t.request(ctx, http.MethodGet, t.markPath(), nil, &got)
+	err := m.t.request(ctx, http.MethodGet, m.path, nil, &got)
 	if se, ok := errors.AsType[*statusError](err); ok && se.status == http.StatusNotFound {
 		return 0, nil
 	}
@@ -46,9 +69,9 @@ func (t *task) ReadMark(ctx context.Context) (int64, error) {
 }
 
 // WriteMark implements follow.Marker.
-func (t *task) WriteMark(ctx context.Context, mark int64) error {
-	path := fmt.Sprintf("%s?version_type=external_gte&version=%d", t.markPath(), mark)
-	return t.request(ctx, http.MethodPut, path, object{"connector": t.tc.Connector}, nil)
+func (m marker) WriteMark(ctx context.Context, mark int64) error {
+	path := fmt.Sprintf("%s?version_type=external_gte&version=%d", m.path, mark)
+	return m.t.request(ctx, http.MethodPut, path, object{"connector": m.t.tc.Connector}, nil)
 }
 
 // ReadTableMarks implements follow.TableMarker. An index of the sink has the mark 1. One that the

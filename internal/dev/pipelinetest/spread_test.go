@@ -2,12 +2,16 @@ package pipelinetest
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/pipeline/spread"
 )
 
 // shardRun merges the table t of several databases on a cluster with two workers.
@@ -16,21 +20,53 @@ type shardRun struct {
 	shards []*database
 }
 
-func startShards(t *testing.T, kind string) shardRun {
+func newShardRun(t *testing.T, statements string) shardRun {
 	r := shardRun{splitCluster: startSplitCluster(t, 0, "a", "b")}
-	r.tg = newTarget(t, kind, r.source)
-	var sources []string
-	for i := range 3 {
+	for range 3 {
 		shard := postgresDatabase(t, "REPLICATION")
-		execute(t, shard.db, "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t SELECT generate_series(1, 50), 0; "+
-			"CREATE TABLE other (id int PRIMARY KEY)")
-		r.shards, sources = append(r.shards, shard), append(sources, fmt.Sprintf("{name: s%d, url: %q}", i, shard.url()))
+		execute(t, shard.db, statements)
+		r.shards = append(r.shards, shard)
 	}
-	r.apply(fmt.Sprintf("{pipeline: copy, shard_column: shard, sources: [%s], targets: [{url: %q}], "+
-		"verify: {every: 'off'}}", strings.Join(sources, ", "), r.tg.url))
-	r.wait("copy") // the events of a late first load would end an earlier spreading
+	return r
+}
+
+const shardTables = "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t SELECT generate_series(1, 50), 0; " +
+	"CREATE TABLE other (id int PRIMARY KEY)"
+
+func startShards(t *testing.T, kind string) shardRun {
+	r := newShardRun(t, shardTables)
+	r.tg = newTarget(t, kind, r.source)
+	r.applyTargets(targetAt("main", r.tg, ""))
 	r.awaitSpread()
 	return r
+}
+
+func targetAt(name string, tg target, keys string) string {
+	return fmt.Sprintf("{name: %s, url: %q, %s}", name, tg.url, keys)
+}
+
+// applyTargets waits for the pipeline. sinkWorkers looks at the last target.
+func (r shardRun) applyTargets(targets ...string) {
+	var sources []string
+	for i, shard := range r.shards {
+		sources = append(sources, fmt.Sprintf("{name: s%d, url: %q}", i, shard.url()))
+	}
+	r.apply(fmt.Sprintf("{pipeline: copy, shard_column: shard, sources: [%s], targets: [%s], verify: {every: 'off'}}",
+		strings.Join(sources, ", "), strings.Join(targets, ", ")))
+	r.wait("copy")
+}
+
+func (r shardRun) awaitSingleTask(target string, reason spread.Reason) {
+	r.t.Helper()
+	r.await("the reason "+string(reason), func() bool {
+		return slices.Contains(r.parsedStatus().SingleTasks, api.SingleTask{Target: target, Reason: string(reason)})
+	})
+	expectTexts(r.t, string(r.status()), reason.Explain())
+}
+
+func (r shardRun) killWorker() {
+	r.workers["a"].Kill()
+	node{r.workers["a"], r.t}.start()
 }
 
 func (r shardRun) awaitSpread() {
@@ -63,7 +99,7 @@ func (r shardRun) requireShards() {
 func TestShardsSpreadOverTasks(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	for _, kind := range []string{"postgres", "mariadb", "clickhouse"} {
+	for _, kind := range []string{"postgres", "mariadb", "clickhouse", "mongodb", "opensearch"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			r := startShards(t, kind)
@@ -79,8 +115,7 @@ func TestShardsSpreadOverTasks(t *testing.T) {
 
 			execute(t, r.shards[1].db, "BEGIN; UPDATE t SET v = -v; ALTER TABLE t ADD n int DEFAULT 7; COMMIT")
 			r.writeAll(change)
-			r.workers["a"].Kill()
-			node{r.workers["a"], t}.start()
+			r.killWorker()
 			execute(t, r.shards[2].db, "ALTER TABLE t ADD n int DEFAULT 8; UPDATE t SET n = id WHERE id > 40")
 			r.requireShards()
 
@@ -88,6 +123,15 @@ func TestShardsSpreadOverTasks(t *testing.T) {
 			r.writeAll(change)
 			execute(t, r.shards[0].db, "TRUNCATE t; INSERT INTO t VALUES (99, 99)")
 			r.requireShards()
+
+			second := r
+			second.tg = newTarget(t, "postgres", nil)
+			r.applyTargets(targetAt("second", second.tg, ""), targetAt("main", r.tg, ""))
+			r.awaitSpread()
+			r.writeAll(change)
+			r.killWorker()
+			r.requireShards()
+			second.requireShards()
 			r.command("verify", "copy")
 			if status := r.parsedStatus(); len(status.Problems) > 0 {
 				t.Errorf("the status has problems:\n%s", r.status())
@@ -95,6 +139,116 @@ func TestShardsSpreadOverTasks(t *testing.T) {
 			if out := output(t, r.pipeline("delete", "copy", "--clean")); strings.Contains(string(out), "cannot") {
 				t.Errorf("the deletion has left something:\n%s", out)
 			}
+		})
+	}
+}
+
+// Spread tasks run a target's steps, and leave their contracts to the single task.
+func TestStepsOfSpreadTasks(t *testing.T) {
+	testkit.Integration(t, "database servers and Python")
+	t.Parallel()
+	r := newShardRun(t, shardTables+"; ALTER TABLE t ADD card text DEFAULT 'secret', ADD note text DEFAULT 'plain'")
+	execute(t, r.shards[1].db, "ALTER TABLE t ADD extra int") // different shapes must not gather the tasks
+	r.deployPythonText("f", `from millrace import ConfigKey, on_change
+@on_change(name='f', config=[ConfigKey('url')])
+def handle(c):
+    if c.row and c.row.get('v') == 777:
+        c.row['note'] = 'changed'
+    return c
+`, "none")
+	capped := newTarget(t, "postgres", nil)
+	_, receiver := httpInbox(t)
+	r.applyTargets(fmt.Sprintf("{name: hook, url: %q}", receiver),
+		targetAt("capped", capped, "steps: [{function: f, config: {function.calls.max: '2'}}]"),
+		targetAt("main", r.tg, `config: {max.records.per.second: '90'},
+			steps: [{mapping: "row.change('card', '***')", tables: [t]}, {function: f}]`))
+	r.awaitSpread()
+	r.awaitSingleTask("hook", spread.OneCaller)
+	r.awaitSingleTask("capped", spread.CappedCalls)
+	expect := func(query, want string) {
+		t.Helper()
+		r.wait("copy")
+		if got := r.tg.sql.answer(t, query); got != want {
+			t.Fatalf("%s: got %s, want %s", query, got, want)
+		}
+	}
+
+	// Each task passes 30 rows at once, and then 30 a second.
+	began := time.Now()
+	r.writeAll("INSERT INTO t (id, v) SELECT generate_series(51, 230), 1")
+	expect("SELECT sum(v) FROM t WHERE card = '***'", "540")
+	if took := time.Since(began); took < 5*time.Second {
+		t.Errorf("540 rows took %v, which is beyond the target's rate limit", took)
+	}
+	if tasks := len(r.sinkWorkers()); tasks != len(r.shards) {
+		t.Errorf("plain changes have left %d tasks", tasks)
+	}
+
+	// The contract must learn that the function changes a column, which only the last task sees.
+	execute(t, r.shards[2].db, "UPDATE t SET v = 777 WHERE id = 1")
+	expect("SELECT count(*) FROM t WHERE note = 'changed'", "1")
+	r.awaitSpread()
+	r.writeAll("UPDATE t SET v = 2 WHERE id BETWEEN 2 AND 11")
+	r.killWorker()
+	expect("SELECT count(*) FROM t WHERE v = 2 AND card = '***'", "30")
+	execute(t, r.shards[1].db, "ALTER TABLE t RENAME note TO remark; UPDATE t SET v = 777 WHERE id = 1")
+	r.awaitSingleTask("main", spread.WaitingRows)
+	if got := r.tg.sql.answer(t, "SELECT count(*) FROM t WHERE v = 777"); got != "1" {
+		t.Errorf("the target has %s rows with v = 777, so one has passed the broken contract", got)
+	}
+}
+
+// A queue gets the changes of each source in order, while its tasks spread, gather and die.
+func TestEventsSpreadOverTasks(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	for name, open := range map[string]func(node) rejectingTarget{
+		"redis": rejectingRedis, "nats": rejectingNATS, "rabbitmq": rejectingRabbitMQ,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newShardRun(t, "CREATE TABLE other (id int PRIMARY KEY)")
+			queue := open(r.node)
+			if name == "nats" { // the stream has the subjects of another pipeline
+				queue.keys = strings.TrimSuffix(queue.keys, `"`) + `/p.${table}"`
+			}
+			main := fmt.Sprintf("{name: main, %s}", queue.keys)
+			r.applyTargets(main)
+			want := make([][]string, len(r.shards))
+			write := func() {
+				for i, shard := range r.shards {
+					first := 1000*(i+1) + len(want[i])
+					execute(t, shard.db, fmt.Sprintf("INSERT INTO other SELECT generate_series(%d, %d)", first, first+19))
+					for id := first; id < first+20; id++ {
+						want[i] = append(want[i], fmt.Sprint("other INSERT ", id))
+					}
+				}
+			}
+			r.awaitSpread()
+			write()
+			execute(t, r.shards[1].db, "ALTER TABLE other ADD n int")
+			write()
+			r.wait("copy")
+			r.applyTargets(targetAt("second", r.tg, ""), main)
+			write()
+			r.awaitSpread()
+			write()
+			r.killWorker()
+			write()
+			r.wait("copy")
+			testkit.Eventually(t, 20*time.Second, "the changes", func() error {
+				got := make([][]string, len(r.shards))
+				for _, change := range queue.changes() {
+					i := int(change[len("other INSERT ")] - '1')
+					if queue.isExact || !slices.Contains(got[i], change) {
+						got[i] = append(got[i], change)
+					}
+				}
+				if !reflect.DeepEqual(got, want) {
+					return fmt.Errorf("the queue has\n%q, want\n%q", got, want)
+				}
+				return nil
+			})
 		})
 	}
 }

@@ -234,7 +234,8 @@ var pipelineShards = []suite{
 		tests: selection{
 			pipelinetest: `
 				TestParallelWritesKeepTheSum TestShardsSpreadOverTasks TestSlowShardDelaysOnlyItself
-				TestStatusOfSpreadTasks TestReloadOfShardsSavesDifferences TestBacklogAroundATruncation`,
+				TestStatusOfSpreadTasks TestReloadOfShardsSavesDifferences TestBacklogAroundATruncation
+				TestStepsOfSpreadTasks TestEventsSpreadOverTasks`,
 		},
 	},
 	{
