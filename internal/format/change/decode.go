@@ -32,7 +32,7 @@ type Change struct {
 	// Index is the row's place in its message. The two changes of one update share it.
 	Index int
 
-	// values are the decoded values of Row, or nil.
+	// values are the decoded values of Row, or nil. They may belong to the previous step.
 	values   record.Row
 	headers  []kafka.Header
 	format   format
@@ -41,7 +41,7 @@ type Change struct {
 	names    []string       // of Table's columns
 	envelope map[string]any // with jsonEnvelope
 	// rekeyed is set if the message's key belongs to another row.
-	rekeyed bool
+	hasMessageKey, rekeyed bool
 	// changed and changedKnown cache the results of Changed for an update.
 	changed      []string
 	changedKnown bool
@@ -93,7 +93,9 @@ type Codec struct {
 	scratch []byte
 	// records is the decoder's output, during Decode.
 	records []record.Record
-	memory  memory
+	// single is the memory of a message with one row, during Encode.
+	single [1]convert.Images
+	memory memory
 }
 
 // NewCodec returns a Codec. The zero config reads all JSON formats.
@@ -122,13 +124,14 @@ var errNoChange = errors.New("the value is not a Canal message, a Debezium envel
 
 // Decode reads a message. An update of the key, or of a row without a key, becomes a delete and an insert.
 func (c *Codec) Decode(m *kafka.Fetched) (Message, error) {
+	if rows, key, ok := c.decoder.ReadDraft(m); ok {
+		return c.changesOf(m, rows, key), nil
+	}
 	records, err := c.decoder.Decode(c.records, *m)
 	out := Message{Changes: c.memory.changes.Take(len(records))[:0]}
 	for i := 0; i < len(records) && err == nil; i++ {
-		change := Change{Index: i, headers: m.Headers}
-		if records[i].Key == nil && bytes.HasPrefix(bytes.TrimSpace(m.Key), []byte("{")) {
-			change.flatKey = m.Key
-		}
+		change := Change{Index: i}
+		change.setMessage(m, records[i].Key)
 		err = c.addRecord(&out, &change, &records[i])
 	}
 	clear(records)
@@ -137,6 +140,43 @@ func (c *Codec) Decode(m *kafka.Fetched) (Message, error) {
 		return Message{}, fmt.Errorf("cannot read the record as a change of a row: %w", err)
 	}
 	return out, nil
+}
+
+// changesOf returns the changes of a draft's rows. An update's rows share their equal fields.
+func (c *Codec) changesOf(m *kafka.Fetched, rows convert.Rows, key any) Message {
+	out := Message{Changes: c.memory.changes.Take(len(rows.Images))[:0]}
+	change := Change{format: canal, Source: *rows.Source}
+	change.setMessage(m, key)
+	change.setTable(c.restore(rows.Table))
+	for i, x := range rows.Images {
+		change.Index = i
+		switch row := c.rowOf(change.Table, x.Row); rows.Op {
+		case record.OpDelete:
+			out.add(&change, Delete, row)
+		case record.OpUpdate:
+			out.addUpdate(&change, c.oldRowOf(change.Table, x, row), row, x.Row)
+		default:
+			out.add(&change, Insert, row).values = x.Row
+		}
+	}
+	return out
+}
+
+// setMessage notes a message's headers, and its decoded key or nil.
+func (c *Change) setMessage(m *kafka.Fetched, key any) {
+	c.headers, c.key = m.Headers, key
+	if key == nil && bytes.HasPrefix(bytes.TrimSpace(m.Key), []byte("{")) {
+		c.flatKey = m.Key
+	}
+	c.hasMessageKey = key != nil || c.flatKey != nil
+}
+
+// setTable follows setMessage.
+func (c *Change) setTable(t restoredTable) {
+	c.Table, c.Key, c.names = t.table, t.key, t.names
+	if namesOnly(c.flatKey, c.Key) {
+		c.flatKey = nil
+	}
 }
 
 // KeyLabel returns Row.KeyLabel of a message's first row. It is empty if the message has no row.
@@ -153,7 +193,6 @@ func (c *Codec) KeyLabel(m *kafka.Fetched) string {
 }
 
 func (c *Codec) addRecord(out *Message, change *Change, r *record.Record) error {
-	change.key = r.Key
 	if err := change.detectFormat(r.Value); err != nil {
 		return err
 	}
@@ -164,12 +203,8 @@ func (c *Codec) addRecord(out *Message, change *Change, r *record.Record) error 
 	if !ok {
 		return nil
 	}
-	restored := c.restore(e.Table)
-	change.Table, change.Key, change.names, change.Source = restored.table, restored.key, restored.names, e.Source
-	hasKey := r.Key != nil || change.flatKey != nil
-	if namesOnly(change.flatKey, change.Key) {
-		change.flatKey = nil
-	}
+	change.setTable(c.restore(e.Table))
+	change.Source = e.Source
 	before, after := c.rowOf(change.Table, e.Before), c.rowOf(change.Table, e.After)
 	if before == nil && change.envelope["before"] != nil { // without a schema, the two rows can differ in their types
 		old := record.Record{Value: change.envelope["before"]}
@@ -180,30 +215,38 @@ func (c *Codec) addRecord(out *Message, change *Change, r *record.Record) error 
 			before = c.rowOf(e.Table, e.After)
 		}
 	}
-	switch keyless := len(change.Key) == 0; {
+	switch {
 	case e.Op == record.OpDDL || e.Op == record.OpTruncate || e.Op == record.OpStatement:
 		out.Truncate, out.Statement = e.Op == record.OpTruncate, e.DDLType == "QUERY"
 	case e.Op == record.OpDelete && before != nil:
 		out.add(change, Delete, before)
 	case after == nil:
 		return errNoChange
-	case e.Op != record.OpUpdate || keyless && before == nil:
-		change.values = e.After
-		out.add(change, Insert, after)
-	case keyless || before.Missing(change.Key) == "" && !sameKey(before, after, change.Key):
-		change.rekeyed = !keyless && hasKey
-		if _, _, marked := change.doubts(); marked && !keyless {
-			update := *change
-			update.Op, update.Row, update.Before = Update, after, before
-			before = update.oldOfUpdate().Row
-		}
-		out.add(change, Delete, before)
-		out.add(change, Insert, after)
+	case e.Op != record.OpUpdate || len(change.Key) == 0 && before == nil:
+		out.add(change, Insert, after).values = e.After
 	default:
-		change.Before, change.values = before, e.After
-		out.add(change, Update, after)
+		out.addUpdate(change, before, after, e.After)
 	}
 	return nil
+}
+
+// addUpdate adds an update, or a delete and an insert if no key connects its rows. values are those
+// of after.
+func (m *Message) addUpdate(c *Change, before, after Row, values record.Row) {
+	keyless := len(c.Key) == 0
+	if !keyless && (before.Missing(c.Key) != "" || sameKey(before, after, c.Key)) {
+		update := m.add(c, Update, after)
+		update.Before, update.values = before, values
+		return
+	}
+	if _, _, marked := c.doubts(); marked && !keyless {
+		update := *c
+		update.Op, update.Row, update.Before = Update, after, before
+		before = update.oldOfUpdate().Row
+	}
+	rekeyed := !keyless && c.hasMessageKey
+	m.add(c, Delete, before).rekeyed = rekeyed
+	m.add(c, Insert, after).rekeyed = rekeyed
 }
 
 // namesOnly reports whether all members of a flat key are among some columns.
@@ -221,9 +264,12 @@ func sameKey(a, b Row, key []string) bool {
 	return !slices.ContainsFunc(key, differs) || a.KeyText(key) == b.KeyText(key)
 }
 
-func (m *Message) add(c *Change, op string, row Row) {
-	c.Op, c.Row = op, row
+// add appends a copy of c with an operation and a row. The result is valid until the next call.
+func (m *Message) add(c *Change, op string, row Row) *Change {
 	m.Changes = append(m.Changes, *c)
+	added := &m.Changes[len(m.Changes)-1]
+	added.Op, added.Row = op, row
+	return added
 }
 
 func (c *Change) detectFormat(value any) error {

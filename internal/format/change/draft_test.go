@@ -2,10 +2,17 @@ package change
 
 import (
 	"bytes"
+	"fmt"
+	"math/rand/v2"
 	"reflect"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/kafka"
 )
 
 // A draft copies no unchanged value, and must still outlast the codec's memory and the handler's.
@@ -73,5 +80,96 @@ func TestColumnOfMessageKeyCountsAsKey(t *testing.T) {
 		if got := c.ChangedKey(&r); got != want {
 			t.Errorf("key %s: got %q, want %q", key, got, want)
 		}
+	}
+}
+
+// randomMessage returns the draft of one to three random changes of a table.
+func randomMessage(rnd *rand.Rand, encoder *convert.Encoder, table *record.Table) *kafka.Fetched {
+	texts := []string{"", "a", "1.50", "-2.5", "é\n", "\xff", "2026-01-02 03:04:05"}
+	row := func() (row record.Row) {
+		for _, c := range table.Columns {
+			usual := record.Text([]byte(texts[rnd.IntN(len(texts))]))
+			switch c.Family {
+			case record.FamilyInt, record.FamilyTimestamp:
+				usual = record.Int(rnd.Int64N(3) * 1_700_000_000)
+			case record.FamilyDouble:
+				usual = record.Float64(float64(rnd.IntN(3)) / 3)
+			case record.FamilyDecimal:
+				usual = record.Text([]byte([]string{"1.50", "-2.5", "3"}[rnd.IntN(3)]))
+			default:
+			}
+			row = append(row, []record.Datum{usual, usual, usual, usual, record.Null(), {}}[rnd.IntN(6)])
+		}
+		return row
+	}
+	op := []record.Op{record.OpRead, record.OpCreate, record.OpUpdate, record.OpUpdate, record.OpDelete}[rnd.IntN(5)]
+	rows := convert.Rows{Table: table, Op: op, Source: &record.Source{TimeMS: 7, GTID: "g:1"}}
+	for range 1 + rnd.IntN(3) {
+		x := convert.Images{Row: row()}
+		if op == record.OpUpdate && rnd.IntN(3) > 0 {
+			x.Before = row()
+		}
+		rows.Images = append(rows.Images, x)
+	}
+	m := &kafka.Fetched{Draft: encoder.DraftRows(rows), Unwrapped: true}
+	m.Key = [][]byte{nil, []byte(`{"id":1}`), []byte(`{"id":1,"note":"a"}`), []byte(`{"id":1.5}`)}[rnd.IntN(4)]
+	if changed := []string{"", "*", "[]", `["note"]`}[rnd.IntN(4)]; op == record.OpRead {
+		m.Headers = []kafka.Header{{Key: tableevent.SnapshotHeader, Value: []byte("true")}}
+	} else if changed != "" {
+		m.Headers = []kafka.Header{{Key: tableevent.ChangedHeader, Value: []byte(changed)}}
+	}
+	return m
+}
+
+// describeStep returns all that a handler sees of a message, and the messages of its unchanged results.
+func describeStep(codec *Codec, m *kafka.Fetched) (lines []string) {
+	defer codec.Recycle()
+	decoded, err := codec.Decode(m)
+	for i := range decoded.Changes {
+		c := &decoded.Changes[i]
+		changed, known := c.Changed()
+		r := c.Unchanged()
+		r.Old = c.Old()
+		made, err := codec.Encode(m, c, r, "t")
+		made.Encode()
+		lines = append(lines, fmt.Sprint(c.Op, c.Index, c.Key, c.Row, c.Before, c.Source, c.OldRow(), changed, known),
+			fmt.Sprintf("%s %s %s %v", made.Key, made.Value, made.Headers, err))
+	}
+	return append(lines, fmt.Sprint(err))
+}
+
+func TestDraftGivesTheChangesOfItsBytes(t *testing.T) {
+	t.Parallel()
+	seed := rand.Uint64()
+	rnd := rand.New(rand.NewPCG(seed, 0))
+	encoder, _ := convert.NewEncoder(convert.Config{})
+	ofDrafts, _ := NewCodec(convert.Config{})
+	ofBytes, _ := NewCodec(convert.Config{})
+	columns := []record.Column{
+		Column("id", "int"), Column("note", "text"), Column("price", "decimal(8,2)"), Column("ratio", "double"),
+		Column("at", "timestamp(3)"), Column("local", "datetime"),
+	}
+	tables := []*record.Table{
+		{Database: "d", Name: "keyed", Columns: columns, Key: []int{0}}, {Database: "d", Name: "keyless", Columns: columns},
+	}
+	const messages = 2000
+	direct := 0
+	for range messages {
+		m := randomMessage(rnd, encoder, tables[rnd.IntN(len(tables))])
+		encoded := *m
+		encoded.Encode()
+		if _, _, ok := ofDrafts.decoder.ReadDraft(m); ok {
+			direct++
+		}
+		m.Continued = true
+		if diff := cmp.Diff(describeStep(ofBytes, &encoded), describeStep(ofDrafts, m)); diff != "" {
+			t.Fatalf("seed %d, %s:\n%s", seed, encoded.Value, diff)
+		}
+		if now := m.Draft.Append(nil); !bytes.Equal(now, encoded.Value) {
+			t.Fatalf("seed %d: the step has changed its input %s to %s", seed, encoded.Value, now)
+		}
+	}
+	if direct < messages/2 {
+		t.Errorf("seed %d: only %d drafts were read without their bytes", seed, direct)
 	}
 }

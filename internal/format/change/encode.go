@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -76,10 +77,10 @@ func (c *Codec) Encode(m *kafka.Fetched, from *Change, r Result, subject string)
 	if m != nil {
 		out.Key, out.Headers = m.Key, m.Headers
 	}
-	event := c.eventOf(from, r.Op, table, row)
+	images := convert.Images{Row: row}
 	if r.Old.Row != nil {
 		if r.Op == Update {
-			event.Before = c.convertOld(from, &r, table, row, asDraft)
+			images.Before = c.convertOld(from, &r, table, row, asDraft)
 		}
 		out.Headers = withUnknown(out.Headers, r.Old.Unknown)
 	} else if m != nil {
@@ -103,23 +104,26 @@ func (c *Codec) Encode(m *kafka.Fetched, from *Change, r Result, subject string)
 	case jsonEnvelope:
 		out.Value, err = envelopeOf(from, &r, table)
 	case structured:
-		out.Value, _, err = c.structs.Value(nil, subject, event)
+		out.Value, _, err = c.structs.Value(nil, subject, eventOf(from, r.Op, table, images))
 	case canal:
-		err = c.encodeCanal(&out, []record.Record{{Value: event}}, asDraft)
+		c.single[0] = images
+		rows := convert.Rows{Table: table, Op: opOf(from, r.Op), Source: &from.Source, Images: c.single[:]}
+		err = c.encodeCanal(&out, rows, asDraft)
 	}
 	return out, err
 }
 
-// encodeCanal gives a message the value of changes, or a draft if one is wanted and possible.
-func (c *Codec) encodeCanal(out *kafka.Message, changes []record.Record, asDraft bool) (err error) {
+// encodeCanal gives a message the value of rows, or a draft if one is wanted and possible.
+func (c *Codec) encodeCanal(out *kafka.Message, rows convert.Rows, asDraft bool) (err error) {
 	if asDraft {
-		out.Draft = c.encoder.Draft(changes)
+		out.Draft = c.encoder.DraftRows(rows)
 		if out.Draft != nil {
 			return nil
 		}
 	}
-	c.scratch, err = c.encoder.Values(c.scratch[:0], changes)
-	if out.Value = bytes.Clone(c.scratch); cap(c.scratch) > scratchBytesMax {
+	c.scratch, err = c.encoder.AppendRows(c.scratch[:0], rows)
+	out.Value = bytes.Clone(c.scratch)
+	if cap(c.scratch) > scratchBytesMax {
 		c.scratch = nil
 	}
 	return err
@@ -152,22 +156,30 @@ func (c *Codec) convert(from *Change, r *Result, subject string, forDraft bool) 
 	return table, row, err
 }
 
-func (c *Codec) eventOf(from *Change, op string, table *record.Table, row record.Row) *record.ChangeEvent {
-	e := c.memory.events.New()
-	e.Table, e.Op, e.After, e.Source = table, record.OpCreate, row, from.Source
-	e.Source.Query = ""
+// opOf returns the operation of a result in a record.
+func opOf(from *Change, op string) record.Op {
 	switch {
 	case op == Update:
-		e.Op = record.OpUpdate
+		return record.OpUpdate
 	case op == Delete:
-		e.Op, e.Before, e.After = record.OpDelete, row, nil
-		for i := range row {
-			if row[i].Kind == record.KindAbsent && from.format == structured { // a struct has all its fields
-				row[i] = record.Null()
+		return record.OpDelete
+	case from.Source.Snapshot:
+		return record.OpRead
+	}
+	return record.OpCreate
+}
+
+// eventOf returns a result for a format with a schema.
+func eventOf(from *Change, op string, table *record.Table, x convert.Images) *record.ChangeEvent {
+	e := &record.ChangeEvent{Table: table, Op: opOf(from, op), Before: x.Before, After: x.Row, Source: from.Source}
+	e.Source.Query = ""
+	if op == Delete {
+		e.Before, e.After = x.Row, nil
+		for i := range x.Row {
+			if x.Row[i].Kind == record.KindAbsent { // a struct has all its fields
+				x.Row[i] = record.Null()
 			}
 		}
-	case e.Source.Snapshot:
-		e.Op = record.OpRead
 	}
 	return e
 }

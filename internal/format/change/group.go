@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 )
@@ -45,11 +46,10 @@ func (c *Codec) Ungroup(m *kafka.Fetched) ([]kafka.Fetched, error) {
 
 // Grouper encodes the results of one group's rows as groups again.
 type Grouper struct {
-	Codec   *Codec
-	table   *record.Table
-	records []record.Record
-	bytes   int
-	sample  bool
+	Codec  *Codec
+	rows   convert.Rows
+	bytes  int
+	sample bool
 }
 
 // Add takes a result that Codec.Encode would get. It appends the earlier results to out if they
@@ -57,7 +57,7 @@ type Grouper struct {
 func (g *Grouper) Add(out []kafka.Message, m *kafka.Fetched, from *Change, r Result, subject string,
 ) ([]kafka.Message, error) {
 	table, row, err := g.Codec.convert(from, &r, subject, m.Continued && !r.Sample)
-	if err == nil && (g.bytes > groupBytesMax || g.table != table) {
+	if err == nil && (g.bytes > groupBytesMax || g.rows.Table != table) {
 		out, err = g.Flush(out, m)
 	}
 	if err != nil {
@@ -66,23 +66,24 @@ func (g *Grouper) Add(out []kafka.Message, m *kafka.Fetched, from *Change, r Res
 	for i := range row {
 		g.bytes += len(row[i].B)
 	}
-	if len(g.records) == 0 {
+	if len(g.rows.Images) == 0 {
 		g.Codec.encoder.Pin(max(1, from.Source.TimeMS))
-		g.sample = r.Sample
+		g.rows.Table, g.rows.Op, g.rows.Source, g.sample = table, opOf(from, r.Op), &from.Source, r.Sample
 	}
-	g.table, g.records = table, append(g.records, record.Record{Value: g.Codec.eventOf(from, r.Op, table, row)})
+	g.rows.Images = append(g.rows.Images, convert.Images{Row: row})
 	return out, nil
 }
 
 // Flush appends the message of the results so far to out. m is their group.
 func (g *Grouper) Flush(out []kafka.Message, m *kafka.Fetched) ([]kafka.Message, error) {
-	records := g.records
-	if g.records, g.bytes = g.records[:0], 0; len(records) == 0 {
+	rows := g.rows
+	g.rows, g.bytes = convert.Rows{Images: rows.Images[:0]}, 0
+	if len(rows.Images) == 0 {
 		return out, nil
 	}
-	defer clear(records)
+	defer clear(rows.Images)
 	made := kafka.Message{Headers: m.Headers}
-	err := g.Codec.encodeCanal(&made, records, m.Continued && !g.sample)
+	err := g.Codec.encodeCanal(&made, rows, m.Continued && !g.sample)
 	return append(out, made), err
 }
 

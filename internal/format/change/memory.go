@@ -12,7 +12,6 @@ type memory struct {
 	rows    arena.Arena[*Field]
 	texts   arena.Arena[byte]
 	data    arena.Arena[record.Datum]
-	events  arena.Arena[record.ChangeEvent]
 	// draftData and draftTexts are never reused, because drafts refer to them.
 	draftData  arena.Arena[record.Datum]
 	draftTexts arena.Arena[byte]
@@ -67,6 +66,5 @@ func (c *Codec) Recycle() {
 	m.rows.Reset()
 	m.texts.Reset()
 	m.data.Reset()
-	m.events.Reset()
 	clear(m.renamed)
 }

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/convert"
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 )
 
@@ -53,19 +54,39 @@ func (c *Codec) rowOf(t *record.Table, values record.Row) Row {
 	}
 	block, row := c.memory.fields.Take(len(values)), c.NewRow(len(values))[:0]
 	for i := range values {
-		column, d, f := &t.Columns[i], &values[i], &block[i]
-		switch f.Name = column.Name; {
-		case d.Kind == record.KindAbsent:
-			continue
-		case d.IsNull():
-		default:
-			if f.Type, f.Value = TypeOf(column), d.B; f.Type == DateTime || !hasText(d) {
-				f.Value = appendText(c.memory.texts.Take(shortTextBytes)[:0], column, d)
-			}
+		if values[i].Kind != record.KindAbsent {
+			c.setField(&block[i], &t.Columns[i], &values[i])
+			row = append(row, &block[i])
 		}
-		row = append(row, f)
 	}
 	return row
+}
+
+// oldRowOf is rowOf for the old values of an update. It takes the unchanged fields from the new row.
+func (c *Codec) oldRowOf(t *record.Table, x convert.Images, row Row) Row {
+	if len(row) < len(x.Row) {
+		return c.rowOf(t, x.Before)
+	}
+	old := append(c.NewRow(len(row))[:0], row...)
+	for i := range x.Before {
+		if !x.Before[i].Equal(x.Row[i]) {
+			old[i] = c.NewField()
+			c.setField(old[i], &t.Columns[i], &x.Before[i])
+		}
+	}
+	return old
+}
+
+// setField fills an empty field.
+func (c *Codec) setField(f *Field, column *record.Column, d *record.Datum) {
+	f.Name = column.Name
+	if d.IsNull() {
+		return
+	}
+	f.Type, f.Value = TypeOf(column), d.B
+	if f.Type == DateTime || !hasText(d) {
+		f.Value = appendText(c.memory.texts.Take(shortTextBytes)[:0], column, d)
+	}
 }
 
 func hasText(d *record.Datum) bool { return d.Kind == record.KindText || d.Kind == record.KindBytes }

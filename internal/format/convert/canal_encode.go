@@ -155,21 +155,21 @@ func (r *rendered) isUsual(row record.Row) bool {
 func (e *Encoder) appendCanal(dst []byte, c *record.ChangeEvent) ([]byte, error) {
 	switch c.Op {
 	case record.OpDDL, record.OpTruncate, record.OpStatement:
-		return appendCanalDDL(dst, c, e.s.canal.gtidOf(c), e.id), nil
+		return appendCanalDDL(dst, c, e.s.canal.gtidOf(&c.Source), e.id), nil
 	case record.OpRead, record.OpCreate, record.OpUpdate, record.OpDelete:
 	default:
 		return dst, fmt.Errorf("Canal JSON does not support the operation %[3]v of a change event of table %[1]s.%[2]s", c.Table.Database, c.Table.Name, c.Op)
 	}
 	e.images = append(e.images[:0], imagesOf(c))
-	return e.appendCanalRows(dst, c, e.images)
+	return e.appendCanalRows(dst, Rows{Table: c.Table, Op: c.Op, Source: &c.Source, Images: e.images})
 }
 
 // gtidOf is empty with Canal's quirks, as Canal has it without canal.instance.gtidon.
-func (o *canalOptions) gtidOf(c *record.ChangeEvent) string {
+func (o *canalOptions) gtidOf(source *record.Source) string {
 	if o.exact {
 		return ""
 	}
-	return c.Source.GTID
+	return source.GTID
 }
 
 // appendCanalMiddle writes es, gtid and id.

@@ -59,12 +59,9 @@ func snapshotBatch(first *record.ChangeEvent, records []record.Record) int {
 
 // Values appends the records, which Together has found, as one message.
 func (e *Encoder) Values(dst []byte, records []record.Record) ([]byte, error) {
-	e.id++
-	e.images = e.images[:0]
-	for i := range records {
-		e.images = append(e.images, imagesOf(records[i].Value.(*record.ChangeEvent)))
-	}
-	return e.appendCanalRows(dst, records[0].Value.(*record.ChangeEvent), e.images)
+	rows := rowsOf(records, e.images[:0])
+	e.images = rows.Images
+	return e.AppendRows(dst, rows)
 }
 
 // quirk is a value as Canal reads it from the log.

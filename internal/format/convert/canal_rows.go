@@ -7,18 +7,35 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// images are the values of a changed row. row is the row after the change, or before a delete. Only
-// an update has before.
-type images struct{ row, before record.Row }
+// Rows are the changed rows of one Canal message. Steps read and write them without a record for each.
+type Rows struct {
+	Table  *record.Table
+	Op     record.Op
+	Source *record.Source
+	Images []Images
+}
 
-func imagesOf(c *record.ChangeEvent) images {
+// Images are the values of a changed row. Row is the row after the change, or before a delete. Only
+// an update has Before.
+type Images struct{ Row, Before record.Row }
+
+// rowsOf returns the rows of change events that share a message. It appends their images to memory.
+func rowsOf(records []record.Record, memory []Images) Rows {
+	for i := range records {
+		memory = append(memory, imagesOf(records[i].Value.(*record.ChangeEvent)))
+	}
+	first := records[0].Value.(*record.ChangeEvent)
+	return Rows{Table: first.Table, Op: first.Op, Source: &first.Source, Images: memory}
+}
+
+func imagesOf(c *record.ChangeEvent) Images {
 	switch c.Op {
 	case record.OpDelete:
-		return images{row: c.Before}
+		return Images{Row: c.Before}
 	case record.OpUpdate:
-		return images{c.After, c.Before}
+		return Images{c.After, c.Before}
 	default:
-		return images{row: c.After}
+		return Images{Row: c.After}
 	}
 }
 
@@ -31,31 +48,38 @@ type canalRows struct {
 	gtid     string
 	// timeMS is the time of the change, and processedMS that of the message.
 	id, timeMS, processedMS int64
-	rows                    []images
+	rows                    []Images
 	// size is set only in a draft.
 	size int
 }
 
-// canalRowsOf returns the message of rows that have the table, operation and source of first.
-func (e *Encoder) canalRowsOf(first *record.ChangeEvent, rows []images) (canalRows, error) {
-	t := first.Table
-	for i := range rows {
-		if n := len(rows[i].row); n != len(t.Columns) {
+// canalRowsOf returns the message of rows, without an id.
+func (e *Encoder) canalRowsOf(rows Rows) (canalRows, error) {
+	t := rows.Table
+	for i := range rows.Images {
+		if n := len(rows.Images[i].Row); n != len(t.Columns) {
 			const text = "row of table %s.%s has %d values for %d columns"
 			return canalRows{}, fmt.Errorf(text, t.Database, t.Name, n, len(t.Columns))
 		}
 	}
 	return canalRows{
-		table: t, rendered: e.rendered(t), options: &e.s.canal, op: first.Op, gtid: e.s.canal.gtidOf(first),
-		id: e.id, timeMS: first.Source.TimeMS, processedMS: e.pinned.now().UnixMilli(), rows: rows,
+		table: t, rendered: e.rendered(t), options: &e.s.canal, op: rows.Op, gtid: e.s.canal.gtidOf(rows.Source),
+		timeMS: rows.Source.TimeMS, processedMS: e.pinned.now().UnixMilli(), rows: rows.Images,
 	}, nil
 }
 
-func (e *Encoder) appendCanalRows(dst []byte, first *record.ChangeEvent, rows []images) ([]byte, error) {
-	m, err := e.canalRowsOf(first, rows)
+// AppendRows appends rows as one Canal message.
+func (e *Encoder) AppendRows(dst []byte, rows Rows) ([]byte, error) {
+	e.id++
+	return e.appendCanalRows(dst, rows)
+}
+
+func (e *Encoder) appendCanalRows(dst []byte, rows Rows) ([]byte, error) {
+	m, err := e.canalRowsOf(rows)
 	if err != nil {
 		return dst, err
 	}
+	m.id = e.id
 	return m.Append(dst), nil
 }
 
@@ -67,7 +91,7 @@ func (m *canalRows) Append(dst []byte) []byte {
 	}
 	dst = append(dst, `"data":[`...)
 	for i := range m.rows {
-		dst, whole = m.appendRow(comma(dst, i), m.rows[i].row, nil)
+		dst, whole = m.appendRow(comma(dst, i), m.rows[i].Row, nil)
 	}
 	dst = append(append(dst, `],`...), r.database...)
 	dst = appendCanalMiddle(dst, m.timeMS, m.gtid, m.id)
@@ -75,7 +99,7 @@ func (m *canalRows) Append(dst []byte) []byte {
 	dst = m.appendOld(append(dst, `,"old":`...))
 	dst = append(append(dst, `,"pkNames":`...), r.pkNames...)
 	dst = append(dst, `,"sql":"","sqlType":`...)
-	if last := m.rows[len(m.rows)-1].row; whole && r.isUsual(last) { // Canal also writes those of the last row
+	if last := m.rows[len(m.rows)-1].Row; whole && r.isUsual(last) { // Canal also writes those of the last row
 		dst = append(dst, r.sqlType...)
 	} else {
 		dst = r.appendSQLTypes(dst, m.table.Columns, last)
@@ -96,10 +120,10 @@ func (m *canalRows) appendOld(dst []byte) []byte {
 	changed := append(make([]bool, 0, usualColumns), make([]bool, len(m.table.Columns))...)
 	dst = append(dst, '[')
 	for i, x := range m.rows {
-		for at := range x.before {
-			changed[at] = m.options.exact && changed[at] || !x.before[at].Equal(x.row[at])
+		for at := range x.Before {
+			changed[at] = m.options.exact && changed[at] || !x.Before[at].Equal(x.Row[at])
 		}
-		dst, _ = m.appendRow(comma(dst, i), x.before, changed)
+		dst, _ = m.appendRow(comma(dst, i), x.Before, changed)
 	}
 	return append(dst, ']')
 }

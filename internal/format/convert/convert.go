@@ -198,7 +198,7 @@ type Encoder struct {
 	rows      cache[rendered]
 	envelopes cache[dbzTable]
 	// images is the memory of a Canal message's rows, and drafts that of Draft's results.
-	images []images
+	images []Images
 	drafts draftMemory
 	// written are the schemas of structs as JSON, with the member's name of the payload behind them.
 	written map[inForm][]byte
@@ -508,8 +508,10 @@ type Decoder struct {
 	rows  []record.Row
 	slab  slab
 	lean  bool
-	// scratch takes the text of a draft's value.
+	// scratch takes the text of a draft's value. source and images are the memory of ReadDraft's result.
 	scratch []byte
+	source  record.Source
+	images  []Images
 }
 
 // NewDecoder makes a decoder; its problems are those of Check.
@@ -536,8 +538,9 @@ func (d *Decoder) Decode(dst []record.Record, m kafka.Fetched) ([]record.Record,
 		r.Headers = append(r.Headers, record.Header{Key: h.Key, Value: value})
 	}
 	if m.Draft != nil {
-		if out, ok := d.draft(dst, r, &m); ok {
-			return out, nil
+		if rows, key, ok := d.ReadDraft(&m); ok {
+			r.Key = key
+			return d.appendRecords(dst, r, rows), nil
 		}
 		m.Encode()
 	}

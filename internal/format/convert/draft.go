@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"bytes"
 	"time"
 	"unicode/utf8"
 
@@ -9,7 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/kafka"
 )
 
-// A draft is a Canal message that is not encoded yet. A Decoder gives the same records for a draft
+// A draft is a Canal message that is not encoded yet. A Decoder gives the same values for a draft
 // as for its bytes, because retries, replays and comparisons read the bytes.
 
 // draftBytesMax bounds a draft. A larger message needs its exact size, because a topic may refuse it.
@@ -18,39 +19,37 @@ const draftBytesMax = 48 << 10
 // draftMemory is never reused, because an encoder does not know how long its drafts live.
 type draftMemory struct {
 	messages arena.Arena[canalRows]
-	images   arena.Arena[images]
+	images   arena.Arena[Images]
 }
 
 // Draft returns the message that Values would write, or nil if the records need to be encoded. The
 // draft shares the memory of their rows.
 func (e *Encoder) Draft(records []record.Record) kafka.Draft {
-	if m := e.draft(records); m != nil {
-		return m
-	}
-	return nil
-}
-
-func (e *Encoder) draft(records []record.Record) *canalRows {
-	first, _ := records[0].Value.(*record.ChangeEvent)
-	if first == nil || !rowOp(first.Op) || e.s.value != CanalJSON || e.s.canal.exact {
+	if first, _ := records[0].Value.(*record.ChangeEvent); first == nil || !rowOp(first.Op) {
 		return nil
 	}
-	rows := e.drafts.images.Take(len(records))
-	for i := range records {
-		c, _ := records[i].Value.(*record.ChangeEvent)
-		rows[i] = imagesOf(c)
+	rows := rowsOf(records, e.images[:0])
+	e.images = rows.Images
+	return e.DraftRows(rows)
+}
+
+// DraftRows is Draft for AppendRows. The caller can reuse the list of images, but not their values.
+func (e *Encoder) DraftRows(rows Rows) kafka.Draft {
+	if e.s.value != CanalJSON || e.s.canal.exact {
+		return nil
 	}
-	made, err := e.canalRowsOf(first, rows)
+	made, err := e.canalRowsOf(rows)
 	if err != nil {
 		return nil
 	}
-	if made.size = made.estimateSize(); made.size > draftBytesMax {
+	made.size = made.estimateSize()
+	if made.size > draftBytesMax {
 		return nil
 	}
 	e.id++
+	made.id, made.rows = e.id, append(e.drafts.images.Take(len(rows.Images))[:0], rows.Images...)
 	m := e.drafts.messages.New()
 	*m = made
-	m.id = e.id
 	return m
 }
 
@@ -58,12 +57,12 @@ func (m *canalRows) estimateSize() int {
 	const numberBytes = 8
 	size := m.rendered.frameBytes + len(m.rows)*m.rendered.rowBytes
 	for _, x := range m.rows {
-		for i := range x.row {
-			if size += len(x.row[i].B); x.row[i].B == nil {
+		for i := range x.Row {
+			if size += len(x.Row[i].B); x.Row[i].B == nil {
 				size += numberBytes
 			}
-			if i < len(x.before) && !x.before[i].Equal(x.row[i]) {
-				size += len(m.rendered.names[i]) + len(x.before[i].B) + numberBytes
+			if i < len(x.Before) && !x.Before[i].Equal(x.Row[i]) {
+				size += len(m.rendered.names[i]) + len(x.Before[i].B) + numberBytes
 			}
 		}
 	}
@@ -93,72 +92,99 @@ func (v DraftView) Len() int { return len(v.m.rows) }
 
 // Images returns a row and its old values, which are nil except in an update.
 func (v DraftView) Images(i int) [2]record.Row {
-	return [2]record.Row{v.m.rows[i].row, v.m.rows[i].before}
+	return [2]record.Row{v.m.rows[i].Row, v.m.rows[i].Before}
 }
 
-// draft appends the records of a message's draft, as canalKnown would for its bytes. It reports false
-// for an unknown shape or an odd value, which only the bytes can settle.
-func (d *Decoder) draft(dst []record.Record, r record.Record, message *kafka.Fetched) ([]record.Record, bool) {
+// ReadDraft returns the rows and the key that Decode would find in the bytes of a message's draft.
+// The rows share the draft's memory, must not be changed, and last until the decoder's next call. An
+// update without other old values has the same slice in both images.
+//
+// It reports false without a draft, and for an unknown shape or an odd value, which only the bytes
+// can settle.
+func (d *Decoder) ReadDraft(message *kafka.Fetched) (rows Rows, key any, ok bool) {
 	m, ok := message.Draft.(*canalRows)
 	if !ok || d.s.value != CanalJSON || !utf8.ValidString(m.gtid) {
-		return dst, false
+		return Rows{}, nil, false
 	}
 	t := d.tables[m.rendered.shape]
 	if t == nil || len(t.Columns) != len(m.table.Columns) {
-		return dst, false
+		return Rows{}, nil, false
 	}
+	var err error
 	if !d.lean || !flatMembers(message.Key, nil) {
-		key, err := d.half(keyPrefix, message.Key)
-		if err != nil {
-			return dst, false
+		if key, err = d.half(keyPrefix, message.Key); err != nil {
+			return Rows{}, nil, false
 		}
-		r.Key = key
 	}
-	source := record.Source{TimeMS: m.timeMS, GTID: m.gtid, ProcessedMS: m.processedMS}
-	for _, h := range r.Headers {
-		source.Snapshot = source.Snapshot || h.Key == "snapshot"
+	d.source = record.Source{TimeMS: m.timeMS, GTID: m.gtid, ProcessedMS: m.processedMS}
+	for _, h := range message.Headers {
+		if _, err := d.header(h.Key, h.Value); err != nil {
+			return Rows{}, nil, false
+		}
+		d.source.Snapshot = d.source.Snapshot || h.Key == snapshotHeader
 	}
-	out := dst
+	d.images = d.images[:0]
 	for _, x := range m.rows {
-		c, row := d.slab.event(), d.slab.row(len(t.Columns))
-		if c.Table, c.Op, c.Source = t, m.op, source; !d.draftRow(m, t, x.row, nil, row) {
-			return dst, false
+		var read Images
+		read.Row, ok = d.draftRow(m, t, x.Row, nil, x.Row)
+		if ok && m.op == record.OpUpdate {
+			read.Before, ok = d.draftRow(m, t, x.Before, x.Row, read.Row)
 		}
-		switch m.op {
-		case record.OpDelete:
-			c.Before = row
-		case record.OpUpdate:
-			c.After, c.Before = row, append(d.slab.row(len(row))[:0], row...)
-			if !d.draftRow(m, t, x.before, x.row, c.Before) {
-				return dst, false
-			}
-		default:
-			c.Op, c.After = record.OpCreate, row
+		if !ok {
+			return Rows{}, nil, false
 		}
-		r.Value = c
-		out = append(out, r)
+		d.images = append(d.images, read)
 	}
-	return out, true
+	rows = Rows{Table: t, Op: m.op, Source: &d.source, Images: d.images}
+	if rows.Op == record.OpRead {
+		rows.Op = record.OpCreate
+	}
+	return rows, key, true
 }
 
-// draftRow converts values to the columns of t. With others, it takes only the values that differ
-// from those.
-func (d *Decoder) draftRow(m *canalRows, t *record.Table, values, others, row record.Row) (ok bool) {
+// appendRecords appends a copy of r for each row. The records own their rows, because sinks change them.
+func (d *Decoder) appendRecords(dst []record.Record, r record.Record, rows Rows) []record.Record {
+	for _, x := range rows.Images {
+		c := d.slab.event()
+		c.Table, c.Op, c.Source = rows.Table, rows.Op, *rows.Source
+		switch rows.Op {
+		case record.OpDelete:
+			c.Before = d.slab.clone(x.Row)
+		case record.OpUpdate:
+			c.After, c.Before = d.slab.clone(x.Row), d.slab.clone(x.Before)
+		default:
+			c.After = d.slab.clone(x.Row)
+		}
+		r.Value = c
+		dst = append(dst, r)
+	}
+	return dst
+}
+
+// draftRow returns base with values, converted to the columns of t. With others, it takes only the
+// values that differ from those. It copies base only if a value changes it.
+func (d *Decoder) draftRow(m *canalRows, t *record.Table, values, others, base record.Row) (_ record.Row, ok bool) {
+	row, isCopy := base, false
 	for i := range values {
-		v, from, to := &values[i], &m.table.Columns[i], &t.Columns[i]
+		v, from, to := values[i], &m.table.Columns[i], &t.Columns[i]
 		switch {
 		case v.Kind == record.KindAbsent || others != nil && v.Equal(others[i]):
-		case d.staysEqual(v, from, to, m.options):
-			row[i] = *v
-		default:
-			d.scratch = appendCanalValue(d.scratch[:0], from, *v, m.options)
+			continue
+		case !d.staysEqual(&v, from, to, m.options):
+			d.scratch = appendCanalValue(d.scratch[:0], from, v, m.options)
 			s := scanner{b: append(d.slab.texts.Take(len(d.scratch))[:0], d.scratch...)}
-			if row[i], ok = d.nextDatum(to, &s); !ok {
-				return false
+			if v, ok = d.nextDatum(to, &s); !ok {
+				return nil, false
 			}
+		case others == nil: // base has the value already
+			continue
 		}
+		if !isCopy {
+			row, isCopy = d.slab.clone(base), true
+		}
+		row[i] = v
 	}
-	return true
+	return row, true
 }
 
 // year10000 is the first instant whose text has a longer year, in microseconds.
@@ -177,6 +203,11 @@ func (d *Decoder) staysEqual(v *record.Datum, from, to *record.Column, o *canalO
 		if v.Kind == record.KindText {
 			return utf8.Valid(v.B)
 		}
+	case record.FamilyDecimal:
+		if v.Kind == record.KindText {
+			point := bytes.IndexByte(v.B, '.')
+			return point >= 0 && len(v.B)-point-1 >= to.Scale && isDecimalText(v.B)
+		}
 	case record.FamilyVarbinary, record.FamilyBlob:
 		if v.Kind == record.KindBytes {
 			return true
@@ -189,4 +220,14 @@ func (d *Decoder) staysEqual(v *record.Datum, from, to *record.Column, o *canalO
 	default:
 	}
 	return v.Kind == record.KindNull
+}
+
+// isDecimalText reports whether a text has only digits, points and minus signs.
+func isDecimalText(text []byte) bool {
+	for _, c := range text {
+		if (c < '0' || c > '9') && c != '.' && c != '-' {
+			return false
+		}
+	}
+	return true
 }

@@ -43,7 +43,7 @@ func compareDraft(t *testing.T, options map[string]string, changes ...*record.Ch
 	if diff := cmp.Diff(want, got); diff != "" || fmt.Sprint(errWant) != fmt.Sprint(errGot) {
 		t.Fatalf("%s: %v, want %v\n%s", value, errGot, errWant, diff)
 	}
-	_, typed = decoder.draft(nil, record.Record{}, &kafka.Fetched{Draft: draft})
+	_, _, typed = decoder.ReadDraft(&kafka.Fetched{Draft: draft})
 	return typed
 }
 
@@ -92,6 +92,8 @@ func FuzzDraft(f *testing.F) {
 	for i := range types {
 		for kind := range 6 {
 			f.Add(uint8(i), uint8(kind), int64(1_700_000_000_123_456), []byte("1.5"))
+			f.Add(uint8(i), uint8(kind), int64(0), []byte("-12.500"))
+			f.Add(uint8(i), uint8(kind), int64(1), []byte("1.\xff00"))
 			f.Add(uint8(i), uint8(kind), int64(-1), []byte("\xff\"\x00"))
 		}
 	}

@@ -112,6 +112,8 @@ type slab struct {
 
 func (s *slab) row(n int) record.Row { return s.data.Take(n) }
 
+func (s *slab) clone(row record.Row) record.Row { return append(s.row(len(row))[:0], row...) }
+
 func (s *slab) event() *record.ChangeEvent { return s.events.New() }
 
 // Recycle lets the decoder reuse the memory of all rows and events that it has returned. The bytes
