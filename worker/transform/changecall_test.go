@@ -1,6 +1,7 @@
 package transform
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"strings"
 	"testing"
@@ -47,6 +48,23 @@ func sourceDrafts(op record.Op, rows int) (in []kafka.Fetched) {
 		})
 	}
 	return in
+}
+
+// Services store these ids as idempotency keys, so no release may change them.
+func TestIDsOfLoggedChangesStay(t *testing.T) {
+	t.Parallel()
+	row := change.Row{{Name: "id", Type: change.Integer, Value: []byte("1")}}
+	var ids changeIDs
+	for old, before := range map[string]change.Row{`{}`: nil, `{"id":1}`: row, `{"id":null}`: {{Name: "id"}}} {
+		c := &change.Change{Op: change.Update, Row: row, Before: before, Source: record.Source{TimeMS: 7, GTID: "g"}}
+		got := ids.of(&kafka.Fetched{Topic: "t", Offset: -1, LogPosition: 9}, c, 0)
+		ids.reset()
+		ids.of(&kafka.Fetched{Topic: "other", Offset: -1}, c, 0)
+		sum := sha256.Sum256([]byte(`update 7 g 9{"id":1}` + old))
+		if want := fmt.Sprintf("t-%x", sum[:16]); got != want {
+			t.Errorf("old row %s: got %s, want %s", old, got, want)
+		}
+	}
 }
 
 // BenchmarkChangeCall measures the worker's share of a call to a function that replaces one column.

@@ -80,6 +80,9 @@ type changeCall struct {
 	subjectOf, subject string
 	// noted is the memory of noteEffect.
 	noted []change.Result
+	ids   changeIDs
+	// messages has room for the first result of each message, during finish.
+	messages []kafka.Message
 
 	sent    arena.Arena[transformv1.Change]
 	results arena.Arena[transformv1.ChangeResult]
@@ -92,7 +95,8 @@ func (c *changeCall) end() {
 	clear(c.hashedGroups)
 	clear(c.noted)
 	c.batch.Changes, c.batch.States, c.pending, c.groupCount = c.batch.Changes[:0], nil, c.pending[:0], 0
-	c.batch.Transactions = nil
+	c.batch.Transactions, c.messages = nil, nil
+	c.ids.reset()
 	c.sent.Reset()
 	c.results.Reset()
 	c.lists.Reset()
@@ -137,6 +141,9 @@ func (c *changeCall) begin(r *changeRunner, in []kafka.Fetched, out []pipe.Outco
 
 // finish encodes the results of the call's batch into the messages' outcomes.
 func (c *changeCall) finish(in []kafka.Fetched, out []pipe.Outcome, results []*transformv1.ChangeResult) {
+	if !c.destination {
+		c.messages = make([]kafka.Message, len(in))
+	}
 	for i, p := range c.pending {
 		var err error
 		m, o := &in[p.message], &out[p.message]
@@ -222,7 +229,7 @@ func (c *changeCall) addChange(m *kafka.Fetched, p *pending, nth int) (err error
 		if sent.Group, err = c.groupOf(m, p, sample); err != nil {
 			return err
 		}
-		sent.Id = changeID(m, p.Change, nth)
+		sent.Id = c.ids.of(m, p.Change, nth)
 	}
 	if !sample {
 		sent.Origin = p.Origin()
@@ -419,6 +426,9 @@ func (c *changeCall) addOutput(o *pipe.Outcome, m *kafka.Fetched, p pending, to 
 		subject = c.subject
 	}
 	o.Action = pipe.Replace
+	if o.Records == nil && c.messages != nil {
+		o.Records = c.messages[p.message : p.message : p.message+1]
+	}
 	if topic == "" && !c.options.Deletes && change.IsGroup(m) && c.grouper.Takes(from, &to) {
 		o.Records, err = c.grouper.Add(o.Records, m, from, to, subject)
 	} else if err = c.endGroup(o, m); err == nil {

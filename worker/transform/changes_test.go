@@ -287,12 +287,13 @@ func checkStateAndConcurrency(t *testing.T, f pipe.Function) {
 // In a source, equal changes of one transaction differ only in their position.
 func TestIDsInSource(t *testing.T) {
 	c := &change.Change{Op: change.Update}
-	id := func(position uint64) string { return changeID(&kafka.Fetched{Offset: -1, LogPosition: position}, c, 0) }
+	var ids changeIDs
+	id := func(position uint64) string { return ids.of(&kafka.Fetched{Offset: -1, LogPosition: position}, c, 0) }
 	if first, again, second := id(1), id(1), id(2); first != again || first == second {
 		t.Errorf("the ids are %s, %s and %s; only the first two must be equal", first, again, second)
 	}
 	// A row has the same id in a message of several rows as in a message of its own.
-	if got := changeID(&kafka.Fetched{Offset: -1, LogPosition: 1}, &change.Change{Op: c.Op, Index: 1}, 1); got != id(2) {
+	if got := ids.of(&kafka.Fetched{Offset: -1, LogPosition: 1}, &change.Change{Op: c.Op, Index: 1}, 1); got != id(2) {
 		t.Errorf("the second row has the id %s, want %s", got, id(2))
 	}
 }

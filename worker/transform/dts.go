@@ -16,6 +16,7 @@ import (
 
 // dtsEvents returns the CloudEvents of Function Compute's DTS trigger. It fails the messages that are no changes.
 func (t *trigger) dtsEvents(in []kafka.Fetched, out []pipe.Outcome) (events []object) {
+	var ids changeIDs
 	for i := range in {
 		decoded, err := t.codec.Decode(&in[i])
 		if err != nil {
@@ -24,7 +25,7 @@ func (t *trigger) dtsEvents(in []kafka.Fetched, out []pipe.Outcome) (events []ob
 		for n := range decoded.Changes {
 			c, name := &decoded.Changes[n], t.function.opts.Connector
 			events = append(events, object{
-				"id": changeID(&in[i], c, n), "source": name, "subject": in[i].Topic, "specversion": "1.0",
+				"id": ids.of(&in[i], c, n), "source": name, "subject": in[i].Topic, "specversion": "1.0",
 				"type": "dts:ConsumeMessage", "datacontenttype": "application/json; charset=utf-8",
 				"time": time.UnixMilli(c.Source.TimeMS).UTC().Format(time.RFC3339), "data": dtsRecord(&in[i], c),
 			})

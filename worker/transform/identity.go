@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -36,10 +37,29 @@ func recordID(m *kafka.Fetched) string {
 	return messageID(m)
 }
 
-// changeID returns the id of a message's nth change. It is the same in every retry. A source's
-// messages have no offset yet, so their content and their position in the source's log identify
-// them.
-func changeID(m *kafka.Fetched, c *change.Change, nth int) string {
+// changeIDs makes the ids of a call's changes. They share their memory.
+type changeIDs struct {
+	all strings.Builder
+	// text is the input of a hash.
+	text []byte
+}
+
+// idTextBytesMax bounds the buffer that changeIDs keeps.
+const idTextBytesMax = 64 << 10
+
+// reset begins a new block of the size of the last one. Earlier ids stay valid.
+func (ids *changeIDs) reset() {
+	size := ids.all.Len()
+	ids.all.Reset()
+	ids.all.Grow(size)
+	if cap(ids.text) > idTextBytesMax {
+		ids.text = nil
+	}
+}
+
+// of returns the id of a message's nth change. It is the same in every retry. A source's messages
+// have no offset yet, so their content and their position in the source's log identify them.
+func (ids *changeIDs) of(m *kafka.Fetched, c *change.Change, nth int) string {
 	if m.Offset >= 0 && nth > 0 {
 		return messageID(m) + "." + strconv.Itoa(nth)
 	} else if m.Offset >= 0 {
@@ -50,21 +70,35 @@ func changeID(m *kafka.Fetched, c *change.Change, nth int) string {
 		position += uint64(m.Part + c.Index)
 	}
 	var sum [16]byte
-	text := make([]byte, 0, 1024)
+	text := append(ids.text[:0], c.Op...)
 	if source.Snapshot { // its time and GTID differ when the row is read again
-		text = binary.AppendUvarint(append(text, c.Op...), position)
+		text = binary.AppendUvarint(text, position)
 		for _, f := range c.Row {
 			text = append(append(text, f.Name...), 0, byte(f.Type))
 			text = append(binary.AppendUvarint(text, uint64(len(f.Value))), f.Value...)
 		}
 		sum = xxh3.Hash128(text).Bytes() // SHA-256 took a tenth of a load's time
 	} else {
-		text = strconv.AppendInt(append(append(text, c.Op...), ' '), source.TimeMS, 10)
+		text = strconv.AppendInt(append(text, ' '), source.TimeMS, 10)
 		text = strconv.AppendUint(append(append(append(text, ' '), source.GTID...), ' '), position, 10)
-		long := sha256.Sum256(c.Before.AppendJSON(c.Row.AppendJSON(text)))
+		text = appendRows(text, c)
+		long := sha256.Sum256(text)
 		sum = [16]byte(long[:16])
 	}
-	return string(hex.AppendEncode(append(append(text[:0], m.Topic...), '-'), sum[:]))
+	ids.text = hex.AppendEncode(append(append(text[:0], m.Topic...), '-'), sum[:])
+	start := ids.all.Len()
+	ids.all.Write(ids.text)
+	return ids.all.String()[start:]
+}
+
+// appendRows appends the JSON of a change's row, and then that of its old row.
+func appendRows(text []byte, c *change.Change) []byte {
+	start := len(text)
+	text = c.Row.AppendJSON(text)
+	if slices.Equal(c.Before, c.Row) { // the source has logged no old values
+		return append(text, text[start:]...)
+	}
+	return c.Before.AppendJSON(text)
 }
 
 // keyReader finds the keys of rows. It is safe for concurrent use.

@@ -37,8 +37,9 @@ func (k *packer) pack(c *changeCall) *transformv1.PackedChanges {
 		out.Reset()
 	}
 	out.Shapes, out.Groups, out.CommitTimesMs = out.Shapes[:0], out.Groups[:0], out.CommitTimesMs[:0]
-	out.Values, out.Ends, out.Nulls, out.ShapesKept = out.Values[:0], out.Ends[:0], out.Nulls[:0], uint32(len(k.shapes))
-	out.Contexts, out.ContextIndexes = nil, nil
+	out.Contexts, out.ContextIndexes, out.ShapesKept = nil, nil, uint32(len(k.shapes))
+	values, ends, nulls := out.Values[:0], out.Ends[:0], out.Nulls[:0]
+	endValue := func(isNull byte) { ends, nulls = append(ends, uint32(len(values))), append(nulls, isNull) }
 	for _, p := range c.pending {
 		if p.sent < 0 {
 			continue
@@ -49,14 +50,22 @@ func (k *packer) pack(c *changeCall) *transformv1.PackedChanges {
 		if len(x.Context) > 0 {
 			addContext(out, x.Context, p.sent, len(c.batch.Changes))
 		}
-		addValue(out, x.Id, false)
-		addValue(out, x.Transaction, false)
+		values = append(values, x.Id...)
+		endValue(0)
+		values = append(values, x.Transaction...)
+		endValue(0)
 		for _, row := range [...]change.Row{x.Row, x.Before} {
 			for _, f := range row {
-				addValue(out, f.Value, f.Type == change.Null)
+				values = append(values, f.Value...)
+				if f.Type == change.Null {
+					endValue(1)
+				} else {
+					endValue(0)
+				}
 			}
 		}
 	}
+	out.Values, out.Ends, out.Nulls = values, ends, nulls
 	out.NewShapes = k.shapes[out.ShapesKept:]
 	return out
 }
@@ -70,14 +79,6 @@ func addContext(out *transformv1.PackedChanges, context []byte, index, n int) {
 		out.Contexts = append(out.Contexts, context)
 	}
 	out.ContextIndexes[index] = uint32(len(out.Contexts) - 1)
-}
-
-func addValue[T string | []byte](out *transformv1.PackedChanges, value T, isNull bool) {
-	out.Values = append(out.Values, value...)
-	out.Ends, out.Nulls = append(out.Ends, uint32(len(out.Values))), append(out.Nulls, 0)
-	if isNull {
-		out.Nulls[len(out.Nulls)-1] = 1
-	}
 }
 
 // shapeOf returns the index of a change's shape, which it adds if necessary.

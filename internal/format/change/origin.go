@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
@@ -34,7 +35,7 @@ func (c *Change) Transaction() (id string, commitTimeMS int64) {
 		return "", 0
 	}
 	header, _ := tableevent.Value(c.headers, tableevent.TransactionHeader)
-	return cmp.Or(string(bytes.ToValidUTF8(header, nil)), c.Source.GTID), max(c.Source.TimeMS, 0)
+	return cmp.Or(strings.ToValidUTF8(string(header), ""), c.Source.GTID), max(c.Source.TimeMS, 0)
 }
 
 // Context returns the JSON object that the application has attached to the change's transaction, or

@@ -313,15 +313,18 @@ func textDatum(c *record.Column, text []byte) (record.Datum, bool) {
 	return record.Text(text), utf8.Valid(text) && fitsLength(c, text, utf8.RuneCount(text))
 }
 
-var bytesMax = map[string]int{"tinytext": 255, "tinyblob": 255, "blob": 65535}
-
 func fitsLength(c *record.Column, value []byte, length int) bool {
 	switch c.Family {
 	case record.FamilyChar, record.FamilyVarchar, record.FamilyBinary, record.FamilyVarbinary:
 		return length <= c.Length || !strings.Contains(c.Type, "(")
 	}
-	limit, limited := bytesMax[c.Type]
-	return !limited || len(value) <= limit
+	switch c.Type {
+	case "tinytext", "tinyblob":
+		return len(value) <= 255
+	case "blob":
+		return len(value) <= 65535
+	}
+	return true
 }
 
 // hasSyntax reports whether a column takes only some texts or bytes, and datumOf cannot tell which.
