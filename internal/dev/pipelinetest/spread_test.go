@@ -9,6 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/pipeline/spread"
@@ -196,6 +200,55 @@ def handle(c):
 	if got := r.tg.sql.answer(t, "SELECT count(*) FROM t WHERE v = 777"); got != "1" {
 		t.Errorf("the target has %s rows with v = 777, so one has passed the broken contract", got)
 	}
+}
+
+// The single task takes over the finished calls of all spread tasks.
+func TestGatheringRepeatsNoCall(t *testing.T) {
+	testkit.Integration(t, "database servers and Python")
+	t.Parallel()
+	r := newShardRun(t, shardTables)
+	service := r.deployPaid("f")
+	r.applyTargets(targetAt("main", r.tg, "steps: [{function: f, tables: [t]}]"))
+	r.awaitSpread()
+	service.delayMS.Store(100)
+	service.calls.Store(0)
+	r.writeAll("UPDATE t SET v = 1")
+	execute(t, r.shards[1].db, "BEGIN; UPDATE t SET v = 2 WHERE id <= 10; ALTER TABLE other ADD n int; COMMIT")
+	execute(t, r.shards[2].db, "BEGIN; ALTER TABLE other ADD n int; UPDATE t SET v = 2 WHERE id <= 10; COMMIT")
+	r.requireShards()
+	if calls := service.calls.Load(); calls != 170 {
+		t.Errorf("the function has got %d calls for 170 changes", calls)
+	}
+}
+
+// Waiting documents need the single task. Each task notices the loss of its own writes.
+func TestSpreadTasksOfMongoDB(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	r := startShards(t, "mongodb")
+	db := r.tg.analyst.(mongoAnalyst).db
+	unique := options.Index().SetUnique(true).SetPartialFilterExpression(bson.M{"v": bson.M{"$gt": 100}})
+	_, err := db.Collection("t").Indexes().CreateOne(t.Context(), mongo.IndexModel{Keys: bson.M{"v": 1}, Options: unique})
+	check(t, err)
+	execute(t, r.shards[1].db, "UPDATE t SET v = 101 WHERE id = 1")
+	r.requireShards()
+	execute(t, r.shards[2].db, "UPDATE t SET v = 101 WHERE id = 1")
+	r.awaitSingleTask("main", spread.WaitingRows)
+	execute(t, r.shards[1].db, "UPDATE t SET v = 102 WHERE id = 1")
+	r.requireShards()
+
+	r.awaitSpread()
+	r.writeAll("UPDATE t SET v = 5 WHERE id = 2")
+	r.requireShards()
+	_, err = db.Collection("t").UpdateOne(t.Context(), bson.M{"shard": "s2.public.t", "v": 5}, bson.M{"$set": bson.M{"v": 0}})
+	check(t, err)
+	marks, err := db.Collection("millrace_tables").DeleteOne(t.Context(), bson.M{"_id.task": 2})
+	check(t, err)
+	if marks.DeletedCount != 1 {
+		t.Fatal("the last task has no mark")
+	}
+	r.writeAll("UPDATE t SET v = 6 WHERE id = 3")
+	r.requireShards()
 }
 
 // A queue gets the changes of each source in order, while its tasks spread, gather and die.

@@ -235,7 +235,7 @@ var pipelineShards = []suite{
 			pipelinetest: `
 				TestParallelWritesKeepTheSum TestShardsSpreadOverTasks TestSlowShardDelaysOnlyItself
 				TestStatusOfSpreadTasks TestReloadOfShardsSavesDifferences TestBacklogAroundATruncation
-				TestStepsOfSpreadTasks TestEventsSpreadOverTasks`,
+				TestStepsOfSpreadTasks TestEventsSpreadOverTasks TestGatheringRepeatsNoCall TestSpreadTasksOfMongoDB`,
 		},
 	},
 	{
