@@ -240,7 +240,8 @@ func TestSpreadTasksOfMongoDB(t *testing.T) {
 	r.awaitSpread()
 	r.writeAll("UPDATE t SET v = 5 WHERE id = 2")
 	r.requireShards()
-	_, err = db.Collection("t").UpdateOne(t.Context(), bson.M{"shard": "s2.public.t", "v": 5}, bson.M{"$set": bson.M{"v": 0}})
+	lost := bson.M{"shard": "s2.public.t", "v": 5}
+	_, err = db.Collection("t").UpdateOne(t.Context(), lost, bson.M{"$set": bson.M{"v": 0}})
 	check(t, err)
 	marks, err := db.Collection("millrace_tables").DeleteOne(t.Context(), bson.M{"_id.task": 2})
 	check(t, err)
@@ -260,50 +261,82 @@ func TestEventsSpreadOverTasks(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newShardRun(t, "CREATE TABLE other (id int PRIMARY KEY)")
-			queue := open(r.node)
+			began := time.Now().UTC().Format(time.RFC3339)
+			r := newShardRun(t, "CREATE TABLE other (id int PRIMARY KEY); CREATE TABLE orders (id int PRIMARY KEY, pad text)")
+			queue := &shardQueue{shardRun: r, rejectingTarget: open(r.node), want: map[byte][]string{}}
 			if name == "nats" { // the stream has the subjects of another pipeline
 				queue.keys = strings.TrimSuffix(queue.keys, `"`) + `/p.${table}"`
 			}
-			main := fmt.Sprintf("{name: main, %s}", queue.keys)
+			main := fmt.Sprintf("{name: main, on_error: park, %s}", queue.keys)
 			r.applyTargets(main)
-			want := make([][]string, len(r.shards))
-			write := func() {
-				for i, shard := range r.shards {
-					first := 1000*(i+1) + len(want[i])
-					execute(t, shard.db, fmt.Sprintf("INSERT INTO other SELECT generate_series(%d, %d)", first, first+19))
-					for id := first; id < first+20; id++ {
-						want[i] = append(want[i], fmt.Sprint("other INSERT ", id))
-					}
-				}
-			}
 			r.awaitSpread()
-			write()
+			queue.insert()
 			execute(t, r.shards[1].db, "ALTER TABLE other ADD n int")
-			write()
-			r.wait("copy")
+			queue.insert()
+			queue.requireChanges()
 			r.applyTargets(targetAt("second", r.tg, ""), main)
-			write()
+			queue.insert()
 			r.awaitSpread()
-			write()
+			queue.insert()
 			r.killWorker()
-			write()
-			r.wait("copy")
-			testkit.Eventually(t, 20*time.Second, "the changes", func() error {
-				got := make([][]string, len(r.shards))
-				for _, change := range queue.changes() {
-					i := int(change[len("other INSERT ")] - '1')
-					if queue.isExact || !slices.Contains(got[i], change) {
-						got[i] = append(got[i], change)
-					}
+			queue.insert()
+			queue.requireChanges()
+
+			if name == "redis" { // NATS would drop the repeated ids, and RabbitMQ may repeat any change
+				r.awaitSpread()
+				r.command("replay", "copy", "main", "--since", began)
+				for shard, changes := range queue.want {
+					queue.want[shard] = slices.Repeat(changes, 2)
 				}
-				if !reflect.DeepEqual(got, want) {
-					return fmt.Errorf("the queue has\n%q, want\n%q", got, want)
-				}
-				return nil
-			})
+				queue.requireChanges()
+			}
+
+			r.awaitSpread()
+			queue.reject(true)
+			execute(t, r.shards[2].db, fmt.Sprintf("INSERT INTO orders VALUES (9, '%s')", queue.padding))
+			r.awaitSingleTask("main", spread.WaitingRows)
+			queue.reject(false)
+			r.command("parked", "retry", "copy", "orders")
+			queue.want['9'] = []string{"orders INSERT 9"}
+			queue.requireChanges()
 		})
 	}
+}
+
+// shardQueue is a target of events behind shards. The first digit of an id tells its shard.
+type shardQueue struct {
+	shardRun
+	rejectingTarget
+	want map[byte][]string
+}
+
+func (q *shardQueue) insert() {
+	for i, shard := range q.shards {
+		digit := byte('1' + i)
+		first := 1000*(i+1) + len(q.want[digit])
+		execute(q.t, shard.db, fmt.Sprintf("INSERT INTO other SELECT generate_series(%d, %d)", first, first+19))
+		for id := first; id < first+20; id++ {
+			q.want[digit] = append(q.want[digit], fmt.Sprint("other INSERT ", id))
+		}
+	}
+}
+
+func (q *shardQueue) requireChanges() {
+	q.t.Helper()
+	q.wait("copy")
+	testkit.Eventually(q.t, time.Minute, "the changes", func() error {
+		got := map[byte][]string{}
+		for _, change := range q.changes() {
+			digit := change[strings.LastIndexByte(change, ' ')+1]
+			if q.isExact || !slices.Contains(got[digit], change) {
+				got[digit] = append(got[digit], change)
+			}
+		}
+		if !reflect.DeepEqual(got, q.want) {
+			return fmt.Errorf("the queue has\n%q, want\n%q", got, q.want)
+		}
+		return nil
+	})
 }
 
 // A transaction that cannot end delays only its own shard. If its worker is frozen, the single task ends it.
@@ -344,12 +377,13 @@ func TestStatusOfSpreadTasks(t *testing.T) {
 	execute(t, r.shards[0].db, "UPDATE t SET at = 'infinity' WHERE id = 1")
 	const replaced = "replaced since the task started: 1"
 	r.awaitStatus("copy", replaced)
-	problems := len(r.parsedStatus().Problems)
+	problems := len(r.shards)
+	r.await("a finding for each shard", func() bool { return len(r.parsedStatus().Problems) == problems })
 	r.awaitSpread()
 	r.writeAll("UPDATE t SET v = 1 WHERE id = 2")
 	r.await("the changes arrive", func() bool { return r.tg.sql.answer(t, "SELECT SUM(v) FROM t") == "3" })
 	r.awaitStatus("copy", replaced)
-	if now := len(r.parsedStatus().Problems); now != problems || now == 0 {
+	if now := len(r.parsedStatus().Problems); now != problems {
 		t.Errorf("the single task had %d problems, and now the status is:\n%s", problems, r.status())
 	}
 }
