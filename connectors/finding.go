@@ -51,6 +51,18 @@ func (tc TaskContext) SetFindings(check string, findings ...Finding) {
 	}
 }
 
+// NoteRefusal is for a sink that waits inside a call, to repeat a request that its target has refused. It
+// keeps the call from counting as hanging, so a long wait must repeat it each second. Unlike Moved, it is
+// no progress: the status shows the cause until the target accepts something. It never blocks.
+func (tc TaskContext) NoteRefusal(cause error) {
+	switch {
+	case tc.Refused != nil:
+		tc.Refused(cause)
+	case tc.Moved != nil:
+		tc.Moved()
+	}
+}
+
 type coded struct {
 	error
 	code   Code

@@ -30,6 +30,8 @@ type TaskContext struct {
 	// that this is well. A call hangs (task.hang.timeout.ms) and a task
 	// stalls when that was long ago, not when the call is long. It may be called from any goroutine and never blocks; nil where nobody watches.
 	Moved func()
+	// Refused receives the argument of NoteRefusal, which tasks call instead. It may be nil.
+	Refused func(cause error)
 	// SchemaChanged, of a source, tells that a captured table has other columns now, for people who look at the
 	// connector's events. It never blocks; nil where nobody watches.
 	SchemaChanged func(table, change string)

@@ -328,8 +328,12 @@ func (t *task) deliver(ctx, late context.Context, n *notice) error {
 	for try := 0; ; try++ {
 		err := t.sender.send(late, n)
 		t.memory.sent(t.limits, time.Now()) // one that was refused counts, too
-		t.moved()
 		f := asFailure(err)
+		tick := t.moved
+		if f.passing {
+			tick = func() { t.tc.NoteRefusal(err) }
+		}
+		tick()
 		isLast := try >= t.client.Retries || t.isSuspect(f) && t.TriesOnce()
 		if ctx.Err() != nil || !f.passing || isLast {
 			return err
@@ -343,7 +347,7 @@ func (t *task) deliver(ctx, late context.Context, n *notice) error {
 				d = max(d, l.per)
 			}
 		}
-		if err := webclient.SleepMoving(ctx, d, t.moved); err != nil {
+		if err := webclient.SleepMoving(ctx, d, tick); err != nil {
 			return err
 		}
 	}

@@ -362,7 +362,8 @@ func (t *task) patiently(ctx context.Context, try func() error) error {
 			return err
 		}
 		t.tc.Logger.Debug("a request failed; the sink sends it again", "err", err, "attempt", n+1)
-		if err := webclient.SleepMoving(ctx, retry.Delay(int(n)), t.moved); err != nil {
+		noteRefusal := func() { t.tc.NoteRefusal(err) }
+		if err := webclient.SleepMoving(ctx, retry.Delay(int(n)), noteRefusal); err != nil {
 			return err
 		}
 	}

@@ -104,6 +104,8 @@ type Live struct {
 	retrying string
 	// resending is the same for requests that a sink repeats beside the task's loop.
 	resending string
+	// refusal is the same for a request that a sink repeats inside a call. Any progress ends it.
+	refusal string
 }
 
 type op struct {
@@ -229,10 +231,27 @@ func (l *Live) Moved() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.calm = time.Now()
+	l.calm, l.refusal = time.Now(), ""
+	l.renewCalls()
+}
+
+// Refused notes that a call of the connector waits to repeat a refused request. The call does not hang,
+// but the task stalls unless it moves.
+func (l *Live) Refused(cause error) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.refusal = cause.Error()
+	l.renewCalls()
+}
+
+// renewCalls restarts the time after which the connector's open calls count as hanging.
+func (l *Live) renewCalls() {
 	for id, o := range l.ops {
 		if o.on == WaitOpen || o.on == WaitPut || o.on == WaitFlush {
-			o.since = l.calm
+			o.since = time.Now()
 			l.ops[id] = o
 		}
 	}
@@ -242,7 +261,7 @@ func (l *Live) Moved() {
 func (l *Live) moved() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.calm = time.Now()
+	l.calm, l.refusal = time.Now(), ""
 }
 
 // OnCut registers f to be called when the attempt must have no further effect, though it may still be running. It returns a function
@@ -355,7 +374,7 @@ func (l *Live) hung(limit time.Duration) *HangError {
 func (l *Live) retries() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return cmp.Or(l.retrying, l.resending)
+	return cmp.Or(l.retrying, l.resending, l.refusal)
 }
 
 // stall is what status says when the attempt has not moved for longer than after.

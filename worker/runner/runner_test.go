@@ -529,3 +529,23 @@ func TestGate(t *testing.T) {
 		}
 	})
 }
+
+func TestRefusedCallStallsWithoutHanging(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		live := newLive(nil)
+		live.Call(WaitPut)
+		for range 30 {
+			time.Sleep(time.Second)
+			live.Refused(errors.New("429"))
+			live.look(false, 1)
+		}
+		if live.hung(5*time.Second) != nil || live.stall(10*time.Second, false, 1) == nil || live.retries() != "429" {
+			t.Errorf("hung: %v, stall: %v, cause: %q", live.hung(5*time.Second), live.stall(10*time.Second, false, 1), live.retries())
+		}
+		live.Moved()
+		if live.stall(10*time.Second, false, 1) != nil || live.retries() != "" {
+			t.Error("an accepted request has not ended the trouble")
+		}
+	})
+}

@@ -53,7 +53,7 @@ func (d Deps) Open(open func(connectors.TaskContext) error) error {
 	}
 	return open(connectors.TaskContext{
 		Connector: d.Connector, Task: d.Task, Tasks: d.Tasks, Epoch: d.Epoch, Config: d.Config, ClusterID: d.ClusterID,
-		Logger: log, Report: d.Progress.Report, Moved: d.Live.Moved,
+		Logger: log, Report: d.Progress.Report, Moved: d.Live.Moved, Refused: d.Live.Refused,
 		SchemaChanged: d.Progress.SchemaChanged, Marks: d.Progress.markTables,
 		Gaps: gaps, MissedDeletes: d.Progress.setMissedDeletes,
 		Findings: func(check string, findings []connectors.Finding) {

@@ -150,6 +150,9 @@ func (c Connector) judgeState(u Unit) []Problem {
 	case u.State == "RUNNING" && progress.GetStall() != nil:
 		p = Problem{Kind: Stalled, Code: connectors.CodeTaskStalled, Severity: Error}
 		p.Message = "is stalled: it waits for " + progress.Stall.WaitsFor + "."
+		if cause, _, _ := strings.Cut(progress.Retrying, "\n"); cause != "" {
+			p.Message += " It retries after this error: " + cause
+		}
 		p.Fix = "Check that system for outages, locks and overload; see " + c.advisor().LogsCommand()
 	case progress.GetRetrying() != "":
 		cause, _, _ := strings.Cut(progress.Retrying, "\n")
