@@ -91,7 +91,7 @@ func (c *client) conform(cmd *cobra.Command, f *conformFlags, target string) err
 			case r.Problem == "":
 				say(w, "ok\t%s\t%s\n", r.Rule, r.Says)
 			default:
-				say(w, "BROKEN\t%s\t%s\n\t\t%s\n", r.Rule, r.Says, firstLine(r.Problem))
+				say(w, "BROKEN\t%s\t%s\n\t\t%s\n", r.Rule, r.Says, strings.ReplaceAll(r.Problem, "\n", "\n\t\t"))
 			}
 		}
 	}); err != nil {

@@ -87,9 +87,14 @@ func Conform(ctx context.Context, c Conformance, report func(Checked)) (kept boo
 			done.Problem, kept = err.Error(), false
 		}
 		report(done)
+		if errors.Is(err, errNoStart) { // all other rules would fail in the same way
+			break
+		}
 	}
 	return kept
 }
+
+var errNoStart = errors.New("cannot start")
 
 // kit is one rule's look at the function.
 type kit struct {
@@ -107,7 +112,7 @@ func (k *kit) launch(ctx context.Context, protocol string) error {
 		Command: k.Command, Dir: k.Dir, Env: k.Env, Protocol: protocol, Ready: describes, StartTimeout: k.StartTimeout, Logger: k.Logger,
 	})
 	if err != nil {
-		return fmt.Errorf("cannot start: %w", err)
+		return fmt.Errorf("%w: %w", errNoStart, err)
 	}
 	k.proc = p
 	return nil
