@@ -3,6 +3,7 @@ package pipeline
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -76,7 +77,7 @@ var queryDifferences = []struct {
 
 // checkAnswers names the columns on which a copy's queries can give other answers than the source.
 func (p *planner) checkAnswers(ctx context.Context) {
-	var collations map[sourceColumn]verify.Collation
+	var rules *sourceRules
 	for _, t := range p.targets {
 		if t.endpoint.Target.Events || t.isForApplication() {
 			continue
@@ -88,18 +89,34 @@ func (p *planner) checkAnswers(ctx context.Context) {
 		if !slices.Contains(t.endpoint.Target.Purposes, connectors.PurposeAnalytics) {
 			continue
 		}
-		if collations == nil {
-			collations = p.readCollations(ctx)
+		if rules == nil {
+			rules = p.readSourceRules(ctx)
 		}
+		p.noteDays(t, columns, rules.zones)
 		for _, d := range queryDifferences {
 			var names []string
 			for _, c := range columns {
-				if d.applies(c, collations[sourceColumn{c.source.Part, c.table.Database, c.table.Name, c.Name}]) {
+				if d.applies(c, rules.collations[sourceColumn{c.source.Part, c.table.Database, c.table.Name, c.Name}]) {
 					names = append(names, c.fullName())
 				}
 			}
 			p.noteAnswers(t, d.message, names, d.fix)
 		}
+	}
+}
+
+// noteDays names the instants that fall on other days in the copy, because its columns are in UTC.
+func (p *planner) noteDays(t target, columns []copiedColumn, zones map[string]string) {
+	for _, zone := range slices.Compact(slices.Sorted(maps.Values(zones))) {
+		var names []string
+		for _, c := range columns {
+			isInstant := c.Family == record.FamilyInstant || c.Family == record.FamilyTimestamp
+			if isInstant && zones[c.source.Part] == zone {
+				names = append(names, c.fullName())
+			}
+		}
+		p.noteAnswers(t, "The source counts days and hours in the time zone "+zone+", but the copy may use UTC, in", names,
+			"Use toTimeZone(column, 'ZONE') in ClickHouse, or SET TimeZone='ZONE' in DuckDB, with a name such as Asia/Jakarta.")
 	}
 }
 
@@ -150,9 +167,16 @@ func (p *planner) copiedColumns(t target) (columns []copiedColumn) {
 
 type sourceColumn struct{ source, schema, table, column string }
 
-// readCollations asks the SQL sources for the collations of the planned tables.
-func (p *planner) readCollations(ctx context.Context) map[sourceColumn]verify.Collation {
-	all := map[sourceColumn]verify.Collation{}
+// sourceRules are the settings of SQL sources on which the answers of queries depend.
+type sourceRules struct {
+	collations map[sourceColumn]verify.Collation
+	// zones has the time zones other than UTC, by source.
+	zones map[string]string
+}
+
+// readSourceRules asks the SQL sources for their rules on the planned tables.
+func (p *planner) readSourceRules(ctx context.Context) *sourceRules {
+	all := &sourceRules{collations: map[sourceColumn]verify.Collation{}, zones: map[string]string{}}
 	for _, m := range p.next.With(api.RoleSource) {
 		schemas := map[string]bool{}
 		for i, t := range p.out.Tables {
@@ -167,14 +191,18 @@ func (p *planner) readCollations(ctx context.Context) map[sourceColumn]verify.Co
 					return err
 				}
 				for name, collation := range found {
-					all[sourceColumn{m.Part, schema, name[0], name[1]}] = collation
+					all.collations[sourceColumn{m.Part, schema, name[0], name[1]}] = collation
 				}
 			}
-			return nil
+			zone, err := verify.ReadLocalZone(ctx, end.DB.SQL, end.DB.Postgres)
+			if zone != "" {
+				all.zones[m.Part] = zone
+			}
+			return err
 		})
 		if err != nil {
 			p.add(api.SeverityWarning, m.Part, connectors.Finding{
-				Code: connectors.CodeCheckFailed, Message: "The plan has not checked the collations: " + err.Error(),
+				Code: connectors.CodeCheckFailed, Message: "The plan has not checked the collations and the time zone: " + err.Error(),
 			})
 		}
 	}
