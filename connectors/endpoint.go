@@ -118,6 +118,8 @@ type SourceEndpoint struct {
 	Documents bool
 	// ZeroDates means that columns can have dates such as 0000-00-00.
 	ZeroDates bool
+	// NumbersEnums means that Canal messages have numbers for the values of ENUM and SET columns.
+	NumbersEnums bool
 	// PadsChar means that values of char(n) have trailing blanks, which the source's queries ignore.
 	PadsChar bool
 	// WholeQuotients means that the source's SQL drops the fraction when it divides integers.

@@ -22,9 +22,11 @@ const (
 // DefaultTable is where entries go in a database.
 const DefaultTable = "millrace_audit"
 
+const enumNames = "enum.names"
+
 var rowEffects = configdef.RowEffects{
 	Change: []string{Path, URL, Table, Secret},
-	Stay:   []string{RotateBytes, User, Password},
+	Stay:   []string{RotateBytes, User, Password, enumNames},
 }
 
 var spec = configdef.New(
@@ -43,6 +45,11 @@ var spec = configdef.New(
 	configdef.Key{
 		Name: Secret, Type: configdef.Password, Default: "", Importance: configdef.Medium, Group: "Chain", Example: "${file:/etc/millrace/audit.properties:secret}",
 		Doc: "Secret that goes into each hash (HMAC). Without it, somebody who can write to both the log and Kafka can forge a whole valid chain. It cannot change once the log has entries.",
+	},
+	configdef.Key{
+		Name: enumNames, Type: configdef.Boolean, Default: "false", Importance: configdef.Low, Group: "Chain",
+		Doc: "Whether the entries of Canal messages have the names of ENUM and SET values, and not their numbers. " +
+			"Pipelines set this key for enums: names.",
 	},
 ).Declare(rowEffects).Cross(func(v configdef.Values) []configdef.Problem {
 	path, url := v.String(Path), v.String(URL)

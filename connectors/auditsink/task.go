@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/change"
 )
 
 // store is where chains are kept.
@@ -45,6 +46,8 @@ type task struct {
 	chains map[connectors.TopicPartition]*chain
 	heads  map[string]Head // published; nil: nobody keeps them
 	added  int64
+	// addsEnumNames means that the messages have the numbers of ENUM and SET values, and entries their names.
+	addsEnumNames bool
 }
 
 // chain is a partition's.
@@ -78,6 +81,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 		return configdef.AsError(problems)
 	}
 	t.tc, t.secret, t.chains = tc, []byte(v.String(Secret)), map[connectors.TopicPartition]*chain{}
+	t.addsEnumNames = v.Bool(enumNames) && tc.Config["value.converter.canal.enum.mode"] != "name"
 	if v.String(Path) != "" {
 		path, err := filepath.Abs(v.String(Path))
 		if err != nil {
@@ -204,7 +208,7 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 		if had {
 			continue // it is in the log (I3)
 		}
-		body, err := recordBody(r, i+1 < len(records) && sameMessage(r, &records[i+1]))
+		body, err := recordBody(t.spelled(r), i+1 < len(records) && sameMessage(r, &records[i+1]))
 		if err != nil {
 			t.forget() // what was put before counts for nothing
 			if errors.Is(err, errRows) {
@@ -216,6 +220,17 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 		c.next = r.Offset + 1
 	}
 	return nil
+}
+
+// spelled returns a record as its entry has it.
+func (t *task) spelled(r *record.Record) *record.Record {
+	message, isMessage := r.Value.([]byte)
+	if !isMessage || !t.addsEnumNames {
+		return r
+	}
+	named := *r
+	named.Value = change.WithEnumNames(message)
+	return &named
 }
 
 // sameMessage reports whether two records were made of one message.

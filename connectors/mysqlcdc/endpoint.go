@@ -14,7 +14,7 @@ func init() {
 	e.Help += " Without a database, it copies all databases."
 	e.UserKey, e.URLKeys = keyUser, []string{cdc.KeyHost, keyPort, keyUser, keyPassword}
 	e.Managed, e.RecordKeys = endpoint.SourceManaged("table", cdc.KeyHost, keyPort), endpoint.SQLSourceRecordKeys
-	e.Source = &connectors.SourceEndpoint{Config: pipelineConfig, ZeroDates: true}
+	e.Source = &connectors.SourceEndpoint{Config: pipelineConfig, ZeroDates: true, NumbersEnums: true}
 	e.TunnelKey = dbaccess.TunnelKey
 	connectors.RegisterEndpoint(e)
 }

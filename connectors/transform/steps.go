@@ -19,6 +19,7 @@ const (
 	Renames        = "function.renames.accepted"
 	Columns        = "function.columns"
 	Destination    = "function.destination"
+	EnumNames      = "function.enum.names"
 )
 
 // The values of Event.
@@ -74,6 +75,11 @@ func stepKeys() []configdef.Key {
 			Name: Destination, Type: configdef.Boolean, Default: "false", Importance: configdef.Low, Group: "Function",
 			Doc: "Whether the function only receives changes. It then gets deletes, but no invented sample rows. " +
 				"The worker discards its results, and the records pass unchanged.",
+		},
+		{
+			Name: EnumNames, Type: configdef.Boolean, Default: "false", Importance: configdef.Low, Group: "Function",
+			Doc: "Whether a function or mapping of whole Canal messages sees the names of ENUM and SET values, and not " +
+				"their numbers. The Canal messages that it returns get numbers again. Pipelines set this key for enums: names.",
 		},
 		{
 			Name: Runtime, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Function",

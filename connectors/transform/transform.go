@@ -47,6 +47,7 @@ var rowEffects = configdef.RowEffects{
 	Change: []string{
 		Output, Routes, Mapping, Name, Command, Address, Dir, EnvPrefix, ConfigPrefix, Tables, MappingDeletes,
 		State, Event, Destination, JoinTable, JoinPrefix, AggregateTable, AggregateBy, AggregateSum, AggregateInto,
+		EnumNames,
 	},
 	Stay: []string{
 		MappingCost, TLS, TLSCA, TLSCert, TLSKey, StartTimeout, BatchTimeout, BatchMax, Crashes, InstancesMin,

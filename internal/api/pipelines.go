@@ -26,6 +26,9 @@ type PipelineSpec struct {
 	OnNew string `json:"on_new,omitempty" yaml:"on_new,omitempty" enum:"copy,hold"`
 	// Approved lists, with on_new: hold, the columns of each schema.table that may be copied.
 	Approved map[string][]string `json:"approved,omitempty" yaml:"approved,omitempty"`
+	// Enums says whether steps on whole messages and audit logs see the names of MySQL's ENUM and SET
+	// values. A new pipeline gets names. Without the key, a stored pipeline keeps its choice.
+	Enums string `json:"enums,omitempty" yaml:"enums,omitempty" enum:"names,numbers"`
 	// Targets are the systems that the pipeline writes to.
 	Targets []PipelineTarget `json:"targets" yaml:"targets"`
 	// Verify sets the comparison and repair in the background.

@@ -8,3 +8,6 @@ const MasksLabel = "feature.masks"
 
 // SpreadLabel is the same for the workers whose sinks can share the sources of a pipeline.
 const SpreadLabel = "feature.spread"
+
+// EnumsLabel is the same for the workers that give steps and audit logs the names of ENUM and SET values.
+const EnumsLabel = "feature.enums"

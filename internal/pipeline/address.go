@@ -202,3 +202,11 @@ func (a *address) sharesServer(other *address) bool { return intersect(a.servers
 func intersect(a, b []string) bool {
 	return slices.ContainsFunc(a, func(item string) bool { return slices.Contains(b, item) })
 }
+
+// hasKey reports whether the connector of a source or target has a config key.
+func (a *address) hasKey(name string) (has bool) {
+	if plugin, ok := connectors.Lookup(a.endpoint.Class); ok {
+		_, has = plugin.Spec.Lookup(name)
+	}
+	return has
+}

@@ -78,6 +78,7 @@ func (s *Service) prepare(ctx context.Context, spec api.PipelineSpec) (*change, 
 	}
 	c := &change{old: old, action: api.PlanChange, changes: []api.KeyChange{}}
 	if spec, err = restoreSecrets(spec, old.Spec); err == nil {
+		spec.Enums = chooseEnums(spec, old)
 		c.definition, err = define(spec)
 	}
 	if err != nil {

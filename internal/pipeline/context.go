@@ -15,14 +15,6 @@ import (
 // The context of a transaction is a header, which passes no step. So the source leaves out the
 // columns that a mapping masks in the context table, and the plan names the other steps.
 
-// hasKey reports whether a source's connector has a config key.
-func (s source) hasKey(name string) (has bool) {
-	if plugin, ok := connectors.Lookup(s.endpoint.Class); ok {
-		_, has = plugin.Spec.Lookup(name)
-	}
-	return has
-}
-
 var managedContextKeys = settings{
 	connectors.ContextTableKey: "context", connectors.ContextPrefixKey: "context", connectors.ContextExcludeKey: "context",
 }
@@ -151,7 +143,8 @@ func (p *planner) checkContextMask(s source, mask contextMask, columns []string)
 			Fix: "To keep the values in the context, give the step tables without the context table.",
 		})
 	}
-	if mask.known || len(s.Context.Exclude) > 0 {
+	isOfOtherTables := mask.step.owner != "" && !p.next.delivers(mask.step.owner, s.contextTable())
+	if mask.known || isOfOtherTables || len(s.Context.Exclude) > 0 {
 		return
 	}
 	severity := api.SeverityWarning

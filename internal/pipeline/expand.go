@@ -182,6 +182,9 @@ func (d *definition) targetConfig(t target, streams []string) settings {
 	})
 	c[config.ConnectorClass], c[config.Topics] = t.endpoint.Class, strings.Join(streams, ",")
 	c[config.StreamTables] = anyOf(t.Tables...)
+	if d.spec.Enums == enumNames && t.hasKey(keyEnumNames) {
+		c[keyEnumNames] = "true"
+	}
 	if t.endpoint.Target.Events {
 		return t.eventConfig(c)
 	}

@@ -210,6 +210,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		p.checkHostAliases(ctx)
 		p.checkApplications(ctx)
 		p.checkAnswers(ctx)
+		p.checkEnums()
 		p.checkCollisions(ctx, s.foreignCopies(ctx, p))
 		s.checkReaders(p)
 	}

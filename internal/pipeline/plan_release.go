@@ -46,13 +46,15 @@ func (p *planner) checkKeysRelease(isUpgraded func() bool) {
 
 // placeOnUpgradedWorkers keeps a pipeline with complete deliveries away from earlier releases, which
 // would apply the deletes that a sink must skip (I10). The plan sees only the live nodes, and an
-// older worker can return later.
+// older worker can return later. Members that need the names of enums stay away from them too.
 func placeOnUpgradedWorkers(members []Member) {
-	if !slices.ContainsFunc(members, func(m Member) bool { return m.Config[config.TableComplete] != "" }) {
-		return
-	}
+	hasDeliveries := slices.ContainsFunc(members, func(m Member) bool { return m.Config[config.TableComplete] != "" })
 	for _, m := range members {
-		labels := append(splitList(m.Config[config.PlacementLabels]), config.DeliveriesLabel+"=true")
-		m.Config[config.PlacementLabels] = strings.Join(labels, ",")
+		if hasDeliveries {
+			m.Config[config.PlacementLabels] = joinList(m.Config[config.PlacementLabels], config.DeliveriesLabel+"=true")
+		}
+		if m.needsEnumNames() {
+			m.Config[config.PlacementLabels] = joinList(m.Config[config.PlacementLabels], config.EnumsLabel+"=true")
+		}
 	}
 }

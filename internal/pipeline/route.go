@@ -26,9 +26,10 @@ func (s Step) Applies(table string) bool { return len(s.Tables) == 0 || matcher(
 // Route returns the steps between a source and a target, which are names in the spec. With an empty
 // target, it returns the steps that all targets share.
 func (p *Pipeline) Route(source, target string) []Step {
-	steps := stepsOf(source, "", p.Spec.Steps)
-	if at := slices.IndexFunc(p.Spec.Targets, func(t api.PipelineTarget) bool { return nameOf(t) == target }); at >= 0 {
-		steps = append(steps, stepsOf(source, target, p.Spec.Targets[at].Steps)...)
+	spec := withEnumKeys(p.Spec)
+	steps := stepsOf(source, "", spec.Steps)
+	if at := slices.IndexFunc(spec.Targets, func(t api.PipelineTarget) bool { return nameOf(t) == target }); at >= 0 {
+		steps = append(steps, stepsOf(source, target, spec.Targets[at].Steps)...)
 	}
 	return steps
 }
@@ -63,6 +64,7 @@ func stepsOf(source, target string, list []api.PipelineStep) (steps []Step) {
 
 // everyStep returns the steps of a spec and of all its targets.
 func everyStep(spec api.PipelineSpec) []Step {
+	spec = withEnumKeys(spec)
 	steps := stepsOf(anySource, "", spec.Steps)
 	for _, t := range spec.Targets {
 		steps = append(steps, stepsOf(anySource, nameOf(t), t.Steps)...)

@@ -81,6 +81,7 @@ func Validate(spec api.PipelineSpec) error {
 }
 
 func define(spec api.PipelineSpec) (*definition, error) {
+	spec = withEnumKeys(spec)
 	d := &definition{spec: spec}
 	if err := cmp.Or(
 		checkName("pipeline", spec.Name), checkCount("sources", len(spec.Sources), 1, partsMax),
@@ -89,7 +90,7 @@ func define(spec api.PipelineSpec) (*definition, error) {
 		checkPatterns("exclude", spec.Exclude), each("paused", spec.Paused, checkPaused),
 		checkText("shard_column", spec.ShardColumn), checkVerify(spec.Verify), checkApproved(spec),
 		checkRetention(spec.Retention), checkCount("protect", len(spec.Protect), 0, routesMax),
-		each("protect", spec.Protect, checkProtected),
+		each("protect", spec.Protect, checkProtected), checkChoice("enums", spec.Enums, enumNames, enumNumbers),
 	); err != nil {
 		return nil, err
 	}

@@ -459,7 +459,7 @@ func (o observation) silentTargetNotes(status *api.PipelineStatus) (notes []stri
 }
 
 func (o observation) notes(tables []api.PipelineTable) []string {
-	notes := append([]string{}, o.keptNotes()...)
+	notes := append(append([]string{}, o.keptNotes()...), o.enumNotes()...)
 	if o.CutoverRequest != nil {
 		notes = append(notes, "A cut-over is under way. Do not start the application before millrace pipeline cutover "+
 			"has succeeded.")

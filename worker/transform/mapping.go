@@ -37,6 +37,7 @@ type expression struct {
 	converters convert.Config
 	// stripper is nil unless a record mapping may mask only new rows.
 	stripper *oldStripper
+	enums    enumSpelling
 }
 
 // openExpression returns what starts instances of a config's mapping.
@@ -52,6 +53,7 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 		usage.Is("mapping", "")
 		e := &expression{mapping: m, text: v.String(spec.Mapping), limit: limit, usage: usage, converters: d.Converters}
 		if !m.OnRows() {
+			e.enums = enumSpellingOf(v, d.Converters)
 			if mapping.EditsOnlyNewRows(e.text) {
 				e.stripper = &oldStripper{}
 			}
@@ -130,7 +132,8 @@ func (e *expression) one(ctx context.Context, m *kafka.Fetched) pipe.Outcome {
 	if e.changes != nil {
 		return e.mapRows(ctx, m)
 	}
-	r := mapping.Record{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, TimestampMS: m.TimestampMS, Key: m.Key, Value: m.Value}
+	r := mapping.Record{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, TimestampMS: m.TimestampMS, Key: m.Key}
+	r.Value = e.enums.forStep(m.Value)
 	if len(m.Headers) > 0 {
 		r.Headers = make([]mapping.Header, len(m.Headers))
 		for i, h := range m.Headers {
@@ -149,7 +152,7 @@ func (e *expression) one(ctx context.Context, m *kafka.Fetched) pipe.Outcome {
 	default:
 		o := pipe.Outcome{Action: pipe.Replace, Records: make([]kafka.Message, len(made))}
 		for i, x := range made {
-			o.Records[i] = kafka.Message{Topic: x.Topic, Key: x.Key, Value: x.Value, TimestampMS: x.TimestampMS}
+			o.Records[i] = kafka.Message{Topic: x.Topic, Key: x.Key, Value: e.enums.fromStep(x.Value), TimestampMS: x.TimestampMS}
 			for _, h := range x.Headers {
 				o.Records[i].Headers = append(o.Records[i].Headers, kafka.Header(h))
 			}

@@ -44,7 +44,7 @@ func (s *session) callRecords(ctx context.Context, records []kafka.Fetched) (rep
 	}
 	for i := range records {
 		m, r := &records[i], &(*block)[i]
-		r.Key, r.Value, r.Topic = m.Key, m.Value, m.Topic
+		r.Key, r.Value, r.Topic = m.Key, s.opts.enums.forStep(m.Value), m.Topic
 		r.Partition, r.Offset, r.TimestampMs = m.Partition, m.Offset, m.TimestampMS
 		r.Headers, r.Id = nil, recordID(m)
 		for _, h := range m.Headers {
@@ -74,7 +74,7 @@ func (s *session) readRecords(records []kafka.Fetched, r *transformv1.BatchResul
 	cutShort := r.Stuck
 	for i, result := range r.Results {
 		for _, x := range result.Records {
-			x.Value = mapping.WithoutLostTypes(records[i].Value, x.Value)
+			x.Value = mapping.WithoutLostTypes(records[i].Value, s.opts.enums.fromStep(x.Value))
 		}
 		if result.Late {
 			result.Reason, cutShort = s.lateReason(), true

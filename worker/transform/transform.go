@@ -72,6 +72,7 @@ type Options struct {
 	// Converters decode and encode the changes of rows. Output is the topic that names their schemas.
 	Converters convert.Config
 	Output     string
+	enums      enumSpelling
 	// OldRows is the value of transform.old.rows.
 	OldRows string
 	// Event is the value of function.event.

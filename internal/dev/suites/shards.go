@@ -317,7 +317,7 @@ var pipelineShards = []suite{
 		name: "events", subject: "targets of events, their recipes, and rejected rows",
 		tests: selection{pipelinetest: `
 			TestEventTargets TestPluginAndKafkaTargets TestNotifications
-			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish
+			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
 			TestTruncationInAllPartitions TestKeyOfSharedStep TestURLsArriveAsWritten
 			TestRejectedRows TestManyRejectedRows TestSkipForOneTarget TestCopyLacksSkippedChange`},
 	},

@@ -15,7 +15,16 @@ type jsonMember struct {
 }
 
 // canalMembers returns the members of a Canal message in their order, or nil for any other value.
-func canalMembers(value []byte) (members []jsonMember) {
+func canalMembers(value []byte) []jsonMember {
+	members := objectMembers(value)
+	if !slices.ContainsFunc(members, func(m jsonMember) bool { return m.name == "isDdl" }) {
+		return nil
+	}
+	return members
+}
+
+// objectMembers returns the members of a JSON object in their order, or nil for any other value.
+func objectMembers(value []byte) (members []jsonMember) {
 	d := json.NewDecoder(bytes.NewReader(value))
 	if open, err := d.Token(); err != nil || open != json.Delim('{') {
 		return nil
@@ -27,9 +36,6 @@ func canalMembers(value []byte) (members []jsonMember) {
 			return nil
 		}
 		members = append(members, m)
-	}
-	if !slices.ContainsFunc(members, func(m jsonMember) bool { return m.name == "isDdl" }) {
-		return nil
 	}
 	return members
 }

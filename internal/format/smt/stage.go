@@ -28,6 +28,7 @@ const (
 	expression   = "expression"
 	costMax      = "cost.max"
 	accepted     = "function.renames.accepted"
+	enumNames    = "function.enum.names"
 )
 
 var (
@@ -63,6 +64,10 @@ var mappingStage = &class{
 		configdef.Key{
 			Name: accepted, Type: configdef.List, Default: "",
 			Doc: "New fields of a source of records, as TABLE.COLUMN or *, that replace no column of the mapping.",
+		},
+		configdef.Key{
+			Name: enumNames, Type: configdef.Boolean, Default: "false", Rows: configdef.RowsChange,
+			Doc: "Whether a mapping of whole messages sees the names of ENUM and SET values, as in a transform connector.",
 		},
 	),
 	build: func(b builder) (transform, []configdef.Problem) {
@@ -136,8 +141,10 @@ func stageConfig(kind string, own map[string]string) map[string]string {
 		if deletes := own[deletesKey.Name]; deletes != "" {
 			out["transform.mapping.deletes"] = deletes
 		}
-		if own[accepted] != "" {
-			out[accepted] = own[accepted]
+		for _, key := range []string{accepted, enumNames} {
+			if own[key] != "" {
+				out[key] = own[key]
+			}
 		}
 		out[mapping] = own[expression]
 		if own[costMax] != "" {
