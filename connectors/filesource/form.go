@@ -119,6 +119,9 @@ func (j *job) openLines(kind string) (reader, error) {
 	if f == nil {
 		f = &form{}
 	}
+	if f, err = j.recheckEncoding(f); err != nil {
+		return nil, err
+	}
 	if j.p.At > 0 && kind == formatCSV {
 		r, err := j.resumeCSV(l, f)
 		if r != nil || err != nil {

@@ -55,10 +55,11 @@ const (
 
 var rowEffects = configdef.RowEffects{
 	Change: []string{
-		Path, Topic, Pattern, Format, Sheet, Order, DecimalMode, Encoding, Separator, SkipLines, Columns, Escape,
+		Path, Topic, Pattern, Format, Sheet, Order, DecimalMode, Separator, SkipLines, Columns, Escape,
 		Decimal,
 	},
-	Stay: []string{AtOnce, MinimumAge, Interval, Cleanup, Finished, BatchSize, MaxRecord},
+	Stay:   []string{AtOnce, MinimumAge, Interval, Cleanup, Finished, BatchSize, MaxRecord},
+	Unless: map[string]configdef.Harmless{Encoding: addsCodePage},
 }
 
 var spec = configdef.New(append([]configdef.Key{

@@ -69,3 +69,34 @@ func hasRune(page *charmap.Charmap, r rune) bool {
 	_, has := page.EncodeRune(r)
 	return has
 }
+
+// addsCodePage reports whether a change of file.encoding only names a code page. All earlier rows were
+// then in Unicode, and such files are still recognised.
+func addsCodePage(before, after string) bool {
+	page, _ := codePage(encodingName(after))
+	was := encodingName(before)
+	return page != nil && (was == encodingAuto || was == utf8Text)
+}
+
+// recheckEncoding returns the form of a partly read file, whose beginning may have been read before the
+// config named a code page. A task checks each file once, because that may read all of it.
+func (j *job) recheckEncoding(f *form) (*form, error) {
+	if j.p.At == 0 || f.Encoding != "" || j.encoding == encodingAuto {
+		return f, nil
+	}
+	if _, isChecked := j.notUTF8.Load(j.name); isChecked {
+		return f, nil
+	}
+	isUTF8, err := j.isUnmarkedUTF8()
+	if err != nil {
+		return nil, err
+	}
+	if !isUTF8 {
+		j.notUTF8.Store(j.name, true)
+		return f, nil
+	}
+	marked := *f
+	marked.Encoding = utf8Text
+	j.p.Form = &marked
+	return &marked, nil
+}

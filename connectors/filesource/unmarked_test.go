@@ -1,11 +1,15 @@
 package filesource
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/simplifiedchinese"
+
+	"github.com/millrace/millrace/connectors"
 )
 
 func TestUTF8AmongFilesOfCodePage(t *testing.T) {
@@ -28,5 +32,25 @@ func TestUTF8AmongFilesOfCodePage(t *testing.T) {
 				t.Errorf("%s after %d bytes: got %.50q, want %s", c.page, padding, got, c.want)
 			}
 		}
+	}
+}
+
+// A user names a code page for one file while another one, in UTF-8, is partly read.
+func TestCodePageLeavesPartlyReadUTF8(t *testing.T) {
+	t.Parallel()
+	dir, k := t.TempDir(), &topic{}
+	if err := os.WriteFile(filepath.Join(dir, "a.csv"), []byte("id,name\n1,Zoë\n2,Liège\n3,Köln\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	s := opened(t, k, Path, dir, BatchSize, "1")
+	b, err := s.Poll(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	k.commit(t, s, []*connectors.Batch{b})
+	_ = s.Close()
+	got := strings.Join(texts(rest(t, dir, k, 1, Encoding, "windows-1252")), "")
+	if want := `{"id":"1","name":"Zoë"}{"id":"2","name":"Liège"}{"id":"3","name":"Köln"}`; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

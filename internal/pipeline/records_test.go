@@ -71,7 +71,7 @@ func TestBadRecordSourcesNameTheLine(t *testing.T) {
 func TestPlanWarnsOfForgottenTypes(t *testing.T) {
 	t.Parallel()
 	const source = "file:///in/*.csv\n    key: [id]"
-	const encoding = "\n    config: {file.encoding: windows-1252}"
+	const encoding = "\n    config: {file.encoding: utf-16}"
 	inferred := []api.PipelineProblem{{Part: "source", Code: string(connectors.CodeTypesInferred)}}
 	for _, c := range []struct {
 		edit  string
