@@ -238,6 +238,8 @@ type loop struct {
 	polls   atomic.Uint64 // batches that came
 	gave    atomic.Uint64 // of them, those with records
 	calling atomic.Bool   // a batch waits for the function
+	// isBacklogInSteps is set while a large batch is on its way through fast steps.
+	isBacklogInSteps atomic.Bool
 	// lastOffset is the latest committed offset, or nil.
 	lastOffset atomic.Pointer[connectors.Offset]
 	// keylessRows counts the snapshot rows of each table without a key. Owned by poll.
@@ -319,6 +321,7 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 		if err := l.Throttle.Wait(ctx, l.Live, len(batch.Records)); err != nil {
 			return err
 		}
+		l.isBacklogInSteps.Store(l.function != nil && len(batch.Records) >= backlogRecords && !l.function.IsSlow())
 		b, err := l.convert(ctx, batch)
 		isUnpaced := err == nil && l.pacer != nil && b.done == nil && !within && b.hasLoadedRows()
 		if err == nil {
@@ -340,6 +343,7 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 			l.pacer.charge(b)
 		}
 		l.pacer.storeLeads(b)
+		l.isBacklogInSteps.Store(false) // or the committer could wait for a bundle that it has already
 		if err := l.enqueue(ctx, b, out); err != nil {
 			return err
 		}

@@ -33,11 +33,13 @@ type counter struct {
 	err    error
 	each   func(*record.Record) // if set, makes a record what a test wants
 	places func([]connectors.Written)
-	next   int
-	seq    int
-	stored map[string]any
-	noted  map[string]any // the note that was stored before
-	done   chan struct{}  // closed when the last batch is committed
+	// committed, if set, gets the number of the last batch of each commit.
+	committed func(batch int)
+	next      int
+	seq       int
+	stored    map[string]any
+	noted     map[string]any // the note that was stored before
+	done      chan struct{}  // closed when the last batch is committed
 }
 
 func (c *counter) Open(ctx context.Context, tc connectors.SourceContext) error {
@@ -74,6 +76,9 @@ func (c *counter) Poll(ctx context.Context) (*connectors.Batch, error) {
 }
 
 func (c *counter) Committed(_ context.Context, o connectors.Offset) error {
+	if c.committed != nil {
+		c.committed(o.Position["batch"].(int))
+	}
 	if o.Position["batch"] == len(c.widths) {
 		close(c.done)
 	}

@@ -2,7 +2,10 @@ package source
 
 import (
 	"context"
+	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -69,5 +72,43 @@ func TestOtherTopicIsSmaller(t *testing.T) {
 		if got := b.read(t, "elsewhere"); err != nil || len(got) != 2 {
 			t.Errorf("%s: %q, %v", name, got, err)
 		}
+	}
+}
+
+// stalling keeps all messages. It holds those after the first batch until released is closed.
+type stalling struct {
+	away
+	released <-chan struct{}
+}
+
+func (s stalling) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outcome, error) {
+	if first, _ := strconv.Atoi(string(in[0].Key)); first > backlogRecords {
+		select {
+		case <-s.released:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return slices.Repeat([]pipe.Outcome{{Action: pipe.Keep}}, len(in)), nil
+}
+
+func TestStalledStepDoesNotHoldEarlierBatches(t *testing.T) {
+	t.Parallel()
+	b, released := newBench(t), make(chan struct{})
+	b.function = &pipe.Options{Plan: pipe.Plan{
+		Scale: pipe.Scale{Min: 1, Max: 1, Idle: time.Minute, Drain: time.Second},
+		Open:  func(context.Context) (pipe.Function, error) { return stalling{released: released}, nil },
+	}}
+	const batches = 4
+	release := sync.OnceFunc(func() { close(released) })
+	task := &counter{
+		topic: "numbers", widths: slices.Repeat([][]int{make([]int, backlogRecords)}, batches),
+		committed: func(int) { release() },
+	}
+	if err := b.run(t, task, runner.Settings{MaxRecords: 10_000, MaxBytes: 1 << 20}); err != nil {
+		t.Fatal(err)
+	}
+	if got := b.read(t, "numbers"); len(got) != batches*backlogRecords {
+		t.Errorf("the topic has %d records, want %d", len(got), batches*backlogRecords)
 	}
 }

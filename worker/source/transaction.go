@@ -60,6 +60,7 @@ func (l *loop) gather(ctx context.Context, b *bundle, in <-chan *bundle) (whole 
 	l.last, l.taken, l.records, l.bytes, l.newest, l.used = nil, 0, 0, 0, 0, l.used[:0]
 	l.offsets, l.notes, l.after = map[string]connectors.Offset{}, map[string]connectors.Offset{}, nil
 	l.changes = delay.Changes{}
+	began := time.Now()
 	var linger <-chan time.Time
 	if l.Settings.Linger > 0 {
 		t := time.NewTimer(l.Settings.Linger)
@@ -81,10 +82,9 @@ func (l *loop) gather(ctx context.Context, b *bundle, in <-chan *bundle) (whole 
 		case l.records >= l.Settings.MaxRecords || l.bytes >= l.Settings.MaxBytes:
 			return true, nil
 		case linger == nil:
-			select {
-			case b = <-in:
-			default:
-				return true, nil
+			var isNext bool
+			if b, isNext, err = l.nextReady(ctx, in, began); !isNext {
+				return err == nil, err
 			}
 		default:
 			select {
@@ -105,6 +105,49 @@ func (l *loop) gather(ctx context.Context, b *bundle, in <-chan *bundle) (whole 
 			return true, nil
 		}
 	}
+}
+
+const (
+	// backlogRecords is the smallest batch that suggests a backlog.
+	backlogRecords = 256
+	// stepsWaitMax is the age up to which a transaction waits for a backlog's batches in the steps.
+	stepsWaitMax = 100 * time.Millisecond
+)
+
+// nextReady receives a waiting bundle, or one that fast steps are making of a backlog. Steps are
+// slower than commits, so each batch would otherwise get its own transaction: six times as many as
+// without steps. began is the start of the transaction. ok is false if there is no such bundle.
+func (l *loop) nextReady(ctx context.Context, in <-chan *bundle, began time.Time) (_ *bundle, ok bool, _ error) {
+	isComing := l.isBacklogInSteps.Load() && time.Since(began) < stepsWaitMax
+	select {
+	case b := <-in:
+		return b, true, nil
+	default:
+	}
+	if !isComing {
+		return nil, false, nil
+	}
+	if err := l.sendHeld(ctx); err != nil { // the next bundle may need its budget
+		return nil, false, err
+	}
+	limit := time.NewTimer(stepsWaitMax - time.Since(began))
+	defer limit.Stop()
+	select {
+	case b := <-in:
+		return b, true, nil
+	case <-limit.C:
+		return nil, false, nil
+	case <-ctx.Done():
+		return nil, false, ctx.Err()
+	}
+}
+
+// sendHeld sends the transaction's last bundle without waiting for the offset.
+func (l *loop) sendHeld(ctx context.Context) error {
+	defer l.Live.Enter(runner.WaitBroker)()
+	held := l.last
+	l.last = &bundle{}
+	return l.send(ctx, held)
 }
 
 // take adds a bundle to the transaction. It sends the previous one, unless both fit into one small
@@ -156,6 +199,5 @@ func (l *loop) take(ctx context.Context, b *bundle) error {
 	}
 	// Send the bundle now to free its budget. Otherwise the next bundle would wait until the linger time is over, or for
 	// ever if this transaction waits for that bundle.
-	l.last = &bundle{}
-	return l.send(ctx, b)
+	return l.sendHeld(ctx)
 }
