@@ -217,7 +217,7 @@ func common() []configdef.Key {
 		},
 		{
 			Name: Linger, Type: configdef.Long, Default: "0", HasMin: true, HasMax: true, Max: 60000, Importance: configdef.Low, Group: "Batching",
-			Doc: "How long a source's transaction, or a sink's call, waits for more records after the first one, in milliseconds. With 0, it takes only the records that are ready. Busy sources still write large transactions, because they collect records while the previous transaction commits.",
+			Doc: "How long a source's transaction, or a sink's call, waits for more records after the first one, in milliseconds. With 0, it takes only the records that are ready, and waits at most 100 ms for a backlog that is already in the source's steps. Busy sources still write large transactions, because they collect records while the previous transaction commits.",
 		},
 		{
 			Name: BatchMaxRecords, Type: configdef.Int, Default: "10000", HasMin: true, Min: 1, Importance: configdef.Low, Group: "Batching",

@@ -56,6 +56,9 @@ func (l *loop) durable(ctx context.Context) error {
 	defer l.Live.Enter(runner.WaitBroker)()
 	bounded, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
+	if l.last == nil { // it is sent already
+		l.last = &bundle{}
+	}
 	var late *bundle
 	if l.Faults.OffsetFirst {
 		late, l.last = l.last, &bundle{}

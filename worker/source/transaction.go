@@ -146,7 +146,7 @@ func (l *loop) nextReady(ctx context.Context, in <-chan *bundle, began time.Time
 func (l *loop) sendHeld(ctx context.Context) error {
 	defer l.Live.Enter(runner.WaitBroker)()
 	held := l.last
-	l.last = &bundle{}
+	l.last = nil
 	return l.send(ctx, held)
 }
 
