@@ -124,9 +124,14 @@ var errNoChange = errors.New("the value is not a Canal message, a Debezium envel
 
 // Decode reads a message. An update of the key, or of a row without a key, becomes a delete and an insert.
 func (c *Codec) Decode(m *kafka.Fetched) (Message, error) {
-	if rows, key, ok := c.decoder.ReadDraft(m); ok {
+	if rows, key, ok := c.decoder.ReadRows(m); ok {
 		return c.changesOf(m, rows, key), nil
 	}
+	return c.decodeRecords(m)
+}
+
+// decodeRecords reads a message of any format.
+func (c *Codec) decodeRecords(m *kafka.Fetched) (Message, error) {
 	records, err := c.decoder.Decode(c.records, *m)
 	out := Message{Changes: c.memory.changes.Take(len(records))[:0]}
 	for i := 0; i < len(records) && err == nil; i++ {
@@ -142,7 +147,8 @@ func (c *Codec) Decode(m *kafka.Fetched) (Message, error) {
 	return out, nil
 }
 
-// changesOf returns the changes of a draft's rows. An update's rows share their equal fields.
+// changesOf returns the changes of a message's rows. Only in a draft do the rows of an update share
+// their equal fields: readers of bytes may edit a field in place.
 func (c *Codec) changesOf(m *kafka.Fetched, rows convert.Rows, key any) Message {
 	out := Message{Changes: c.memory.changes.Take(len(rows.Images))[:0]}
 	change := Change{format: canal, Source: *rows.Source}
@@ -154,7 +160,11 @@ func (c *Codec) changesOf(m *kafka.Fetched, rows convert.Rows, key any) Message 
 		case record.OpDelete:
 			out.add(&change, Delete, row)
 		case record.OpUpdate:
-			out.addUpdate(&change, c.oldRowOf(change.Table, x, row), row, x.Row)
+			if m.Draft != nil {
+				out.addUpdate(&change, c.oldRowOf(change.Table, x, row), row, x.Row)
+			} else {
+				out.addUpdate(&change, c.rowOf(change.Table, x.Before), row, x.Row)
+			}
 		default:
 			out.add(&change, Insert, row).values = x.Row
 		}

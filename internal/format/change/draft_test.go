@@ -122,9 +122,9 @@ func randomMessage(rnd *rand.Rand, encoder *convert.Encoder, table *record.Table
 }
 
 // describeStep returns all that a handler sees of a message, and the messages of its unchanged results.
-func describeStep(codec *Codec, m *kafka.Fetched) (lines []string) {
+func describeStep(codec *Codec, decode func(*kafka.Fetched) (Message, error), m *kafka.Fetched) (lines []string) {
 	defer codec.Recycle()
-	decoded, err := codec.Decode(m)
+	decoded, err := decode(m)
 	for i := range decoded.Changes {
 		c := &decoded.Changes[i]
 		changed, known := c.Changed()
@@ -145,6 +145,7 @@ func TestDraftGivesTheChangesOfItsBytes(t *testing.T) {
 	encoder, _ := convert.NewEncoder(convert.Config{})
 	ofDrafts, _ := NewCodec(convert.Config{})
 	ofBytes, _ := NewCodec(convert.Config{})
+	ofRecords, _ := NewCodec(convert.Config{})
 	columns := []record.Column{
 		Column("id", "int"), Column("note", "text"), Column("price", "decimal(8,2)"), Column("ratio", "double"),
 		Column("at", "timestamp(3)"), Column("local", "datetime"),
@@ -158,12 +159,15 @@ func TestDraftGivesTheChangesOfItsBytes(t *testing.T) {
 		m := randomMessage(rnd, encoder, tables[rnd.IntN(len(tables))])
 		encoded := *m
 		encoded.Encode()
-		if _, _, ok := ofDrafts.decoder.ReadDraft(m); ok {
+		if _, _, ok := ofDrafts.decoder.ReadRows(m); ok {
 			direct++
 		}
 		m.Continued = true
-		if diff := cmp.Diff(describeStep(ofBytes, &encoded), describeStep(ofDrafts, m)); diff != "" {
-			t.Fatalf("seed %d, %s:\n%s", seed, encoded.Value, diff)
+		want := describeStep(ofRecords, ofRecords.decodeRecords, &encoded)
+		for codec, in := range map[*Codec]*kafka.Fetched{ofBytes: &encoded, ofDrafts: m} {
+			if diff := cmp.Diff(want, describeStep(codec, codec.Decode, in)); diff != "" {
+				t.Fatalf("seed %d, draft %t, %s:\n%s", seed, in == m, encoded.Value, diff)
+			}
 		}
 		if now := m.Draft.Append(nil); !bytes.Equal(now, encoded.Value) {
 			t.Fatalf("seed %d: the step has changed its input %s to %s", seed, encoded.Value, now)

@@ -8,13 +8,25 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// canalKnown reads a message of rows whose shape was seen before, by one pass over its bytes: a third of the processor time that encoding/json takes. False: it is anything else, or
-// in any way odd, and the slower way, which also has the words for what is wrong, decides. Members that nobody reads are passed over as they are.
-// What it makes points into the message.
+// canalKnown appends the records of a message that knownRows can read.
 func (d *Decoder) canalKnown(dst []record.Record, r record.Record, value []byte) ([]record.Record, bool) {
-	var read canalRead
-	if !d.readFramed(&read, r.Topic, value) && !d.readUnframed(&read, r.Topic, value) {
+	rows, ok := d.knownRows(r.Topic, value)
+	if !ok {
 		return dst, false
+	}
+	for _, h := range r.Headers {
+		rows.Source.Snapshot = rows.Source.Snapshot || h.Key == snapshotHeader
+	}
+	return d.appendRecords(dst, r, rows), true
+}
+
+// knownRows reads a message of rows whose shape was seen before, in one pass over its bytes. That takes
+// a third of the time of encoding/json. It reports false for any other or odd message; the slower way
+// then decides, and words the error. It skips unused members unchecked. The values point into the message.
+func (d *Decoder) knownRows(topic string, value []byte) (Rows, bool) {
+	var read canalRead
+	if !d.readFramed(&read, topic, value) && !d.readUnframed(&read, topic, value) {
+		return Rows{}, false
 	}
 	m, t := &read.fields, read.table
 	var op record.Op
@@ -26,54 +38,41 @@ func (d *Decoder) canalKnown(dst []record.Record, r record.Record, value []byte)
 	case `"DELETE"`:
 		op = record.OpDelete
 	default:
-		return dst, false
+		return Rows{}, false
 	}
 	gtid, isPlain := plainString(m[memberGTID])
 	if !isPlain && m[memberGTID] != nil && string(m[memberGTID]) != "null" {
-		return dst, false
+		return Rows{}, false
 	}
 	src := record.Source{GTID: string(gtid), ProcessedMS: processedMS(m[memberTS])}
 	if src.ProcessedMS == 0 && m[memberTS] != nil && string(m[memberTS]) != "0" {
-		return dst, false
+		return Rows{}, false
 	}
 	if m[memberES] != nil {
 		var err error
 		src.TimeMS, err = strconv.ParseInt(string(m[memberES]), 10, 64)
 		if err != nil {
-			return dst, false
+			return Rows{}, false
 		}
 	}
-	for _, h := range r.Headers {
-		src.Snapshot = src.Snapshot || h.Key == "snapshot"
-	}
-	before := len(dst)
 	old := scanner{b: m[memberOld]}
 	hasOld := len(m[memberOld]) > 0 && m[memberOld][0] == '['
 	if hasOld && !old.take('[') || !hasOld && m[memberOld] != nil && string(m[memberOld]) != "null" {
-		return dst, false
+		return Rows{}, false
 	}
+	d.source, d.images = src, d.images[:0]
 	for _, row := range read.rows {
-		c := d.slab.event()
-		c.Table, c.Op, c.Source = t, op, src
-		switch op {
-		case record.OpDelete:
-			c.Before = row
-		case record.OpUpdate:
-			c.After, c.Before = row, d.slab.row(len(row))
-			copy(c.Before, row)
-			if hasOld && (!d.fastRow(t, &old, c.Before) || !old.more(']')) {
-				return dst[:before], false
+		x := Images{Row: row}
+		if op == record.OpUpdate {
+			x.Before = d.slab.clone(row)
+			if hasOld && (!d.fastRow(t, &old, x.Before) || !old.more(']')) {
+				return Rows{}, false
 			}
-		default:
-			c.After = row
 		}
-		r.Value = c
-		dst = append(dst, r)
+		d.images = append(d.images, x)
 	}
-	if len(dst) == before {
-		return dst, false // a message without rows is something else
-	}
-	return dst, true
+	hasRows := len(d.images) > 0 // a message without rows is something else
+	return Rows{Table: t, Op: op, Source: &d.source, Images: d.images}, hasRows
 }
 
 // fastRows reads an array of rows. They are good until the next call.

@@ -7,38 +7,6 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// Rows are the changed rows of one Canal message. Steps read and write them without a record for each.
-type Rows struct {
-	Table  *record.Table
-	Op     record.Op
-	Source *record.Source
-	Images []Images
-}
-
-// Images are the values of a changed row. Row is the row after the change, or before a delete. Only
-// an update has Before.
-type Images struct{ Row, Before record.Row }
-
-// rowsOf returns the rows of change events that share a message. It appends their images to memory.
-func rowsOf(records []record.Record, memory []Images) Rows {
-	for i := range records {
-		memory = append(memory, imagesOf(records[i].Value.(*record.ChangeEvent)))
-	}
-	first := records[0].Value.(*record.ChangeEvent)
-	return Rows{Table: first.Table, Op: first.Op, Source: &first.Source, Images: memory}
-}
-
-func imagesOf(c *record.ChangeEvent) Images {
-	switch c.Op {
-	case record.OpDelete:
-		return Images{Row: c.Before}
-	case record.OpUpdate:
-		return Images{c.After, c.Before}
-	default:
-		return Images{Row: c.After}
-	}
-}
-
 // canalRows is a Canal message of rows, before its encoding. It implements kafka.Draft.
 type canalRows struct {
 	table    *record.Table

@@ -508,7 +508,7 @@ type Decoder struct {
 	rows  []record.Row
 	slab  slab
 	lean  bool
-	// scratch takes the text of a draft's value. source and images are the memory of ReadDraft's result.
+	// scratch takes the text of a draft's value. source and images are the memory of ReadRows's result.
 	scratch []byte
 	source  record.Source
 	images  []Images
@@ -538,7 +538,8 @@ func (d *Decoder) Decode(dst []record.Record, m kafka.Fetched) ([]record.Record,
 		r.Headers = append(r.Headers, record.Header{Key: h.Key, Value: value})
 	}
 	if m.Draft != nil {
-		if rows, key, ok := d.ReadDraft(&m); ok {
+		if rows, key, ok := d.ReadRows(&m); ok {
+			d.ownValues(rows) // sinks change their rows
 			r.Key = key
 			return d.appendRecords(dst, r, rows), nil
 		}

@@ -95,35 +95,18 @@ func (v DraftView) Images(i int) [2]record.Row {
 	return [2]record.Row{v.m.rows[i].Row, v.m.rows[i].Before}
 }
 
-// ReadDraft returns the rows and the key that Decode would find in the bytes of a message's draft.
-// The rows share the draft's memory, must not be changed, and last until the decoder's next call. An
-// update without other old values has the same slice in both images.
-//
-// It reports false without a draft, and for an unknown shape or an odd value, which only the bytes
-// can settle.
-func (d *Decoder) ReadDraft(message *kafka.Fetched) (rows Rows, key any, ok bool) {
-	m, ok := message.Draft.(*canalRows)
-	if !ok || d.s.value != CanalJSON || !utf8.ValidString(m.gtid) {
-		return Rows{}, nil, false
+// draftRows returns the rows that knownRows would find in the bytes of a draft. They share the draft's
+// memory. It reports false for an unknown shape or an odd value, which only the bytes can settle.
+func (d *Decoder) draftRows(draft kafka.Draft) (_ Rows, ok bool) {
+	m, ok := draft.(*canalRows)
+	if !ok || !utf8.ValidString(m.gtid) {
+		return Rows{}, false
 	}
 	t := d.tables[m.rendered.shape]
 	if t == nil || len(t.Columns) != len(m.table.Columns) {
-		return Rows{}, nil, false
+		return Rows{}, false
 	}
-	var err error
-	if !d.lean || !flatMembers(message.Key, nil) {
-		if key, err = d.half(keyPrefix, message.Key); err != nil {
-			return Rows{}, nil, false
-		}
-	}
-	d.source = record.Source{TimeMS: m.timeMS, GTID: m.gtid, ProcessedMS: m.processedMS}
-	for _, h := range message.Headers {
-		if _, err := d.header(h.Key, h.Value); err != nil {
-			return Rows{}, nil, false
-		}
-		d.source.Snapshot = d.source.Snapshot || h.Key == snapshotHeader
-	}
-	d.images = d.images[:0]
+	d.source, d.images = record.Source{TimeMS: m.timeMS, GTID: m.gtid, ProcessedMS: m.processedMS}, d.images[:0]
 	for _, x := range m.rows {
 		var read Images
 		read.Row, ok = d.draftRow(m, t, x.Row, nil, x.Row)
@@ -131,34 +114,15 @@ func (d *Decoder) ReadDraft(message *kafka.Fetched) (rows Rows, key any, ok bool
 			read.Before, ok = d.draftRow(m, t, x.Before, x.Row, read.Row)
 		}
 		if !ok {
-			return Rows{}, nil, false
+			return Rows{}, false
 		}
 		d.images = append(d.images, read)
 	}
-	rows = Rows{Table: t, Op: m.op, Source: &d.source, Images: d.images}
+	rows := Rows{Table: t, Op: m.op, Source: &d.source, Images: d.images}
 	if rows.Op == record.OpRead {
 		rows.Op = record.OpCreate
 	}
-	return rows, key, true
-}
-
-// appendRecords appends a copy of r for each row. The records own their rows, because sinks change them.
-func (d *Decoder) appendRecords(dst []record.Record, r record.Record, rows Rows) []record.Record {
-	for _, x := range rows.Images {
-		c := d.slab.event()
-		c.Table, c.Op, c.Source = rows.Table, rows.Op, *rows.Source
-		switch rows.Op {
-		case record.OpDelete:
-			c.Before = d.slab.clone(x.Row)
-		case record.OpUpdate:
-			c.After, c.Before = d.slab.clone(x.Row), d.slab.clone(x.Before)
-		default:
-			c.After = d.slab.clone(x.Row)
-		}
-		r.Value = c
-		dst = append(dst, r)
-	}
-	return dst
+	return rows, true
 }
 
 // draftRow returns base with values, converted to the columns of t. With others, it takes only the

@@ -43,7 +43,7 @@ func compareDraft(t *testing.T, options map[string]string, changes ...*record.Ch
 	if diff := cmp.Diff(want, got); diff != "" || fmt.Sprint(errWant) != fmt.Sprint(errGot) {
 		t.Fatalf("%s: %v, want %v\n%s", value, errGot, errWant, diff)
 	}
-	_, _, typed = decoder.ReadDraft(&kafka.Fetched{Draft: draft})
+	_, _, typed = decoder.ReadRows(&kafka.Fetched{Draft: draft})
 	return typed
 }
 
