@@ -23,7 +23,8 @@ func TestOwnPartsOfFunction(t *testing.T) {
 	} {
 		for _, inStream := range []bool{true, false} {
 			in := []kafka.Fetched{{Topic: "db.shop.outbox", Key: key, Value: value, Unwrapped: inStream}}
-			got, err := new(session).readRecords(in, &transformv1.BatchResult{Results: []*transformv1.Result{
+			s := &session{opts: &Options{}}
+			got, err := s.readRecords(in, &transformv1.BatchResult{Results: []*transformv1.Result{
 				{Action: transformv1.Action_ACTION_REPLACE, Records: []*transformv1.OutputRecord{c.made}},
 			}})
 			if err != nil {
