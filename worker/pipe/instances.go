@@ -1,6 +1,7 @@
 package pipe
 
 import (
+	"container/list"
 	"slices"
 	"sync"
 	"time"
@@ -27,6 +28,8 @@ type instance struct {
 	// openCalls and openChanges describe its present work. hasLargeCall keeps further calls away.
 	openCalls, openChanges int
 	hasLargeCall           bool
+	// open lists the open calls, the oldest first.
+	open list.List
 	// activeAt is the time of the latest start or end of a call.
 	activeAt time.Time
 	// A retired instance gets no more calls. ended is closed when it has none left.
@@ -45,14 +48,25 @@ func newInstance(f Function) *instance {
 
 func (in *instance) isFull() bool { return in.hasLargeCall || in.openChanges >= in.concurrency }
 
+// oldestCallAge returns 0 if no call is open.
+func (in *instance) oldestCallAge(now time.Time) time.Duration {
+	if oldest := in.open.Front(); oldest != nil {
+		c, _ := oldest.Value.(*call)
+		return now.Sub(c.startedAt)
+	}
+	return 0
+}
+
 func (in *instance) beginCall(c *call, now time.Time) {
 	in.openCalls++
 	in.openChanges += c.jobs.Changes
 	in.hasLargeCall, in.activeAt = c.slots == 0, now
+	c.startedAt, c.inOpen = now, in.open.PushBack(c)
 	in.calls <- c
 }
 
 func (in *instance) endCall(c *call, now time.Time) {
+	in.open.Remove(c.inOpen)
 	in.openCalls--
 	in.openChanges -= c.jobs.Changes
 	in.hasLargeCall, in.activeAt = false, now

@@ -1,6 +1,7 @@
 package pipe
 
 import (
+	"container/list"
 	"context"
 	"errors"
 	"fmt"
@@ -94,7 +95,10 @@ type call struct {
 	// call.
 	slots int
 	// isCostly is true unless the function is known to be fast.
-	isCostly bool
+	isCostly  bool
+	startedAt time.Time
+	// inOpen is its element in the instance's list of open calls.
+	inOpen *list.Element
 }
 
 // newPool starts the least number of instances and returns when they are up.
@@ -304,12 +308,14 @@ func (p *pool) nextCall(now time.Time, in *instance, want int) *call {
 	return p.work.next(now, p.speed.callSize(counts.Ready+counts.Blocked, instances, p.scale))
 }
 
-// waitingCallSize returns the size of a call of a function that waits. Changes share a call only if
-// the instance runs them concurrently within its own limit, and no cap makes its slots scarce.
+// waitingCallSize returns the size of a call of a function that waits. Changes can share a call only if
+// the instance runs them concurrently, and queues the calls beyond its concurrency, as spare calls show.
+// Under a cap, finished changes of a shared call would occupy places that others need.
 func (p *pool) waitingCallSize(now time.Time, in *instance) int {
 	if p.scale.hasCaps() || in.spare == 0 || !p.work.hasRowConcurrency {
 		return 1
 	}
+	p.speed.noteCallTime(now, in.oldestCallAge(now))
 	return p.speed.sharedCallSize(now)
 }
 
@@ -332,6 +338,7 @@ func (p *pool) run(in *instance, c *call) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	in.endCall(c, now)
+	p.speed.noteCallTime(now, now.Sub(began))
 	switch {
 	case errors.Is(err, ErrInstanceLost):
 		if p.instances.retire(in) {
@@ -349,7 +356,6 @@ func (p *pool) run(in *instance, c *call) error {
 			p.speed.noteProfile(profile, p.backlog.isSerial)
 		}
 		p.speed.observe(c, out, now.Sub(began))
-		p.speed.noteStraggler(now, now.Sub(began))
 		p.instances.growth.finished += c.jobs.Changes
 		if cause := p.work.finish(now, c, out); cause != nil {
 			p.showRetry(now, fmt.Errorf("%w: %w", errNotYet, cause))

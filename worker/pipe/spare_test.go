@@ -91,19 +91,20 @@ func TestChangesShareCallsOnlyAtHighRates(t *testing.T) {
 	const total = 20_000
 	for name, x := range map[string]struct {
 		concurrency, callsMax int
-		hasStragglers         bool
+		stragglerTime         time.Duration
 		callsMin, callsLimit  int
 	}{
 		"high rate":  {concurrency: 500, callsMin: total / sharedMax, callsLimit: total / 4},
 		"low rate":   {concurrency: 10, callsMin: total, callsLimit: total},
 		"cap":        {concurrency: 500, callsMax: 500, callsMin: total, callsLimit: total},
-		"stragglers": {concurrency: 128, hasStragglers: true, callsMin: total * 3 / 4, callsLimit: total},
+		"hang":       {concurrency: 128, stragglerTime: time.Hour, callsMin: total * 3 / 4, callsLimit: total},
+		"stragglers": {concurrency: 128, stragglerTime: 2 * time.Second, callsMin: total * 3 / 4, callsLimit: total},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var calls atomic.Int64
 			handler := waiter{x.concurrency, func(_ context.Context, m *kafka.Fetched) (Outcome, error) {
-				if x.hasStragglers && m.Offset%100 == 0 {
-					time.Sleep(2 * time.Second)
+				if m.Offset == 100 {
+					time.Sleep(x.stragglerTime)
 				}
 				time.Sleep(50 * time.Millisecond)
 				return Outcome{Action: Keep}, nil

@@ -16,8 +16,8 @@ const (
 	// briefWait is the handler's time below which a round trip matters, and a rate is quick to
 	// measure.
 	briefWait = 250 * time.Millisecond
-	// Up to sharedMax changes of a waiting function share a call, if an instance finishes so many within
-	// sharedTime. At such rates, a call for each change would cost more than the handler.
+	// A shared call has the changes that an instance finishes within sharedTime, but at most sharedMax, and
+	// at most a sixteenth of its concurrency. At high rates, a call for each change costs more than the handler.
 	sharedMax, sharedTime = 16, 2 * time.Millisecond
 	// stragglerPause is how long a call of more than stuckTime keeps changes from sharing calls.
 	stragglerPause = time.Minute
@@ -31,7 +31,7 @@ type speed struct {
 	// concurrency and changeTime come from the latest Profile.
 	concurrency int
 	changeTime  time.Duration
-	// stragglerAt is the end of the latest call that took more than stuckTime.
+	// stragglerAt is the latest time at which a call had taken more than stuckTime.
 	stragglerAt time.Time
 }
 
@@ -63,7 +63,8 @@ func (s *speed) sharedCallSize(now time.Time) int {
 	return max(1, min(finished, s.concurrency/sharedMax, sharedMax))
 }
 
-func (s *speed) noteStraggler(now time.Time, took time.Duration) {
+// noteCallTime takes the time of a call, which may still be open.
+func (s *speed) noteCallTime(now time.Time, took time.Duration) {
 	if took > stuckTime {
 		s.stragglerAt = now
 	}
