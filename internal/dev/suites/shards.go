@@ -18,7 +18,7 @@ var packageShards = []suite{
 			"internal/pipeline/remask": all, "internal/pipeline/spread": all,
 			"internal/pipeline/pacing": all, "internal/pipeline/bottleneck": all,
 			"internal/telemetry/...": all, "internal/verify/contract": all, "internal/verify/derive": all,
-			"internal/verify/pairing": all, "proto/...": all, "sdk/go/...": all,
+			"internal/verify/erase": all, "internal/verify/pairing": all, "proto/...": all, "sdk/go/...": all,
 			"connectors": all, "connectors/configdef": all, "connectors/record": all, "connectors/transform/...": all,
 		},
 		tests: selection{
