@@ -140,7 +140,7 @@ func (s *stream) describe(records []record.Record, c collection) []record.Record
 		s.told.known[c.String()], s.told.unsaved = loaded, true
 	}
 	if g := s.snap.progress[c.String()]; s.snap.active && !g.Done {
-		if s.told.reloads[c] = g.Reload; g.After == nil && slices.Contains(s.snap.collections, c) {
+		if s.told.reloads[c] = g.Reload; !g.hasBegun() && slices.Contains(s.snap.collections, c) {
 			return s.beginReload(records, c, "")
 		}
 	} else {

@@ -47,7 +47,12 @@ type hello struct {
 	SetName       string         `bson:"setName"`
 	Msg           string         `bson:"msg"`
 	OperationTime bson.Timestamp `bson:"operationTime"`
-	LastWrite     struct {
+	// ElectionID is set on a primary, and Topology from MongoDB 4.4 on.
+	ElectionID bson.RawValue `bson:"electionId"`
+	Topology   struct {
+		ProcessID bson.RawValue `bson:"processId"`
+	} `bson:"topologyVersion"`
+	LastWrite struct {
 		OpTime struct {
 			TS bson.Timestamp `bson:"ts"`
 		} `bson:"opTime"`
@@ -88,6 +93,7 @@ func (p place) String() string { return fmt.Sprintf("%d:%d", uint32(p>>32), uint
 const (
 	codeUnauthorized  = 13
 	codeCappedLost    = 136
+	codeKeyNotFound   = 211
 	codeInvalidToken  = 260
 	codeTokenGone     = 280
 	codeHistoryLost   = 286

@@ -35,6 +35,7 @@ const (
 	keySnapshotMode = "snapshot.mode"
 	keyThreads      = "snapshot.max.threads"
 	keyChunkDocs    = "incremental.snapshot.chunk.size"
+	keyReadOrder    = "snapshot.read.order"
 	keyFormat       = "document.format"
 	keyJSON         = "json.serialization.mode"
 	keyDesigns      = "table.designs.enabled"
@@ -71,7 +72,7 @@ var rowEffects = configdef.RowEffects{
 	Change: []string{keyDBInclude, keyCapture, keyFull, keyFormat, keyJSON, keyScope, keyTarget, keyFields},
 	Stay: []string{
 		keyUser, keyPassword, keyAuthSource, keySelection, keyDBExclude, keyCollInclude, keyCollExclude,
-		keyUpdateType, keyBefore, keyAwait, keyTLS, keyAnyHost, keyDial, keyDesigns,
+		keyUpdateType, keyBefore, keyAwait, keyTLS, keyAnyHost, keyDial, keyDesigns, keyReadOrder,
 	},
 	Unless: map[string]configdef.Harmless{
 		keyURI: endpoint.SameMongoDB,
@@ -130,6 +131,12 @@ var spec = configdef.New(append(ignoredKeys(),
 	configdef.Key{Name: keySnapshotMode, Type: configdef.String, Default: "initial", OneOf: []string{"initial", "initial_only", "no_data", "never", "when_needed"}, Importance: configdef.High, Group: groupSnapshot, Doc: "initial: reads all documents once, then streams changes. initial_only: stops after reading. no_data (or never): only streams changes. when_needed: like initial, but reads all documents again if the server's oplog no longer reaches back to the stored offset."},
 	configdef.Key{Name: keyThreads, Type: configdef.Int, Default: "2", HasMin: true, Min: 1, HasMax: true, Max: 64, Group: groupSnapshot, Doc: "Number of collections, and of parts of one collection, that the snapshot reads in parallel."},
 	configdef.Key{Name: keyChunkDocs, Type: configdef.Int, Default: "8192", HasMin: true, Min: 1, HasMax: true, Max: 1000000, Group: groupSnapshot, Doc: "Number of documents in one part of a collection; parts larger than 8 MB are split."},
+	configdef.Key{
+		Name: keyReadOrder, Type: configdef.String, Default: "auto", OneOf: []string{"auto", "key"}, Group: groupSnapshot,
+		Doc: "Order in which the snapshot reads a collection. auto: by record id if neighbouring values of _id lie far " +
+			"apart, as random UUIDs do; a failover then starts the collection again. key: always by _id, which " +
+			"then costs a page for each document.",
+	},
 	configdef.Key{Name: keyFormat, Type: configdef.String, Default: "fields", OneOf: []string{"fields", "document"}, Group: groupEvents, Doc: "fields: each top-level field of a document is a column. document: the columns are _id, and doc with the whole document as extended JSON."},
 	configdef.Key{Name: keyJSON, Type: configdef.String, Default: "relaxed", OneOf: []string{"relaxed", "extended"}, Group: groupEvents, Doc: "Format of extended JSON for nested documents, arrays and values without a column type. relaxed: plain numbers and dates. extended (canonical): keeps each number's type."},
 	configdef.Key{
@@ -256,6 +263,7 @@ type settings struct {
 	threads, chunkDocs int
 	whole, canonical   bool // document.format=document, json.serialization.mode=extended
 	designs            bool
+	readsByKey         bool
 	tombstones, ddl    bool
 	heartbeat          time.Duration // how long an offset may stay behind
 	beats              bool          // heartbeats are records too
@@ -283,7 +291,7 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 		tombstones: v.Bool(keyTombstones), ddl: v.Bool(keyDDL), heartbeat: v.Duration(keyHeartbeat), batch: int(v.Int(keyBatch)), full: fullDefault, before: beforeOff,
 		databases: v.List(keyDBInclude), included: v.List(keyCollInclude), excludedFields: v.List(keyFields),
 	}
-	s.designs = v.Bool(keyDesigns)
+	s.designs, s.readsByKey = v.Bool(keyDesigns), v.String(keyReadOrder) == "key"
 	if v.IsSet(keyAuthSource) {
 		s.client.login.Source = v.String(keyAuthSource)
 	}

@@ -2,7 +2,7 @@
 // place in either.
 //
 //	server ──change stream or oplog──► feed (changes, places) ──► stream ──► batches ──► Poll
-//	       ──find by ranges of _id───► snapshot readers (chunks) ────▲
+//	       ──find by _id or record id► snapshot readers (chunks) ────▲
 //
 // Goroutines: one that reads the feed; one stream, which owns the place, the shapes and all of the snapshot's state; and the snapshot's
 // readers, which talk to the stream by functions that it runs (stream.do). One more repeats the checks.
@@ -13,6 +13,7 @@
 //
 // The snapshot takes no lock. A chunk is a range of _id: it is registered with the stream, read after that, and emitted when the stream has
 // passed the server's time of after the read, without the documents that the stream touched meanwhile (I4).
+// If _id is random, a chunk is a range of record ids instead (recordorder.go).
 //
 // A document's fields are columns of a table, whose shape is that of the document (see bson.go for the types), or the whole document is one.
 //

@@ -41,9 +41,14 @@ type mark struct {
 type progress struct {
 	Done  bool            `json:"done,omitempty"`
 	After json.RawMessage `json:"after,omitempty"` // the last _id that was emitted, as {"v": canonical extended JSON}
-	// Reload is the ID of the reload that After belongs to.
+	// Records replaces After in record order. An earlier release ignores it, and starts again.
+	Records recordRange `json:"records,omitzero"`
+	// Reload is the ID of the reload that After or Records belongs to.
 	Reload string `json:"reload,omitempty"`
 }
+
+// hasBegun reports whether a chunk of an unfinished collection has been emitted.
+func (g progress) hasBegun() bool { return g.After != nil || g.Records != recordRange{} }
 
 // The names in the stored offset. Debezium's are sec, ord and resume_token.
 const (

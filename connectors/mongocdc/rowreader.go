@@ -37,7 +37,7 @@ func (r rowReader) ReadRows(ctx context.Context, s contract.Selection, each func
 	}
 	defer mongoclient.Close(ctx, client)
 	c, shapes := split(s.Schema+"."+s.Table), newShapes(r.set)
-	cursor, err := client.Database(c.db).Collection(c.name).Find(ctx, filterOfKeys(s.Keys), chunkFind(s.BatchRows))
+	cursor, err := client.Database(c.db).Collection(c.name).Find(ctx, filterOfKeys(s.Keys), unorderedFind(s.BatchRows))
 	if err != nil {
 		return explain(err)
 	}

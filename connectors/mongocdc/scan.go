@@ -3,6 +3,8 @@ package mongocdc
 import (
 	"context"
 
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/mongoclient"
@@ -35,7 +37,7 @@ func (*source) ScanKeys(ctx context.Context, config map[string]string, name stri
 	}
 	defer mongoclient.Close(ctx, client)
 	c, shapes := split(name), newShapes(s)
-	cursor, err := client.Database(c.db).Collection(c.name).Find(ctx, filterOfKeys(keys), chunkFind(s.chunkDocs))
+	cursor, err := client.Database(c.db).Collection(c.name).Find(ctx, filterOfKeys(keys), unorderedFind(s.chunkDocs))
 	if err != nil {
 		return explain(err)
 	}
@@ -51,4 +53,10 @@ func (*source) ScanKeys(ctx context.Context, config map[string]string, name stri
 		}
 	}
 	return explain(cursor.Err())
+}
+
+// unorderedFind returns the options of a comparison's read. A sort by a random _id would cost a page
+// for each document.
+func unorderedFind(limit int) *options.FindOptionsBuilder {
+	return options.Find().SetBatchSize(int32(min(limit, 1000)))
 }

@@ -278,6 +278,10 @@ func TestRoles(t *testing.T) {
 		}
 		_ = task.Close()
 	}
+	// Record order needs no further privilege.
+	fillPadded(t, db.Collection("hashes"), 0, scatteredDocs, 8000, hashID)
+	newLoad(t, srv, db.Collection("hashes"), "change_streams", keyUser, "custom", keyPassword, password).
+		finish(nil, db.Collection("hashes"), "records 1")
 	// A narrower scope needs only the role read. The stream continues after the server has invalidated it.
 	for scope, target := range map[string]string{"database": db.Name(), "collection": db.Name() + ".one"} {
 		cfg := as("one", "change_streams")

@@ -3,6 +3,7 @@ package mongocdc
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -85,17 +86,17 @@ func (n *snapshot) run(ctx context.Context, todo []collection) error {
 
 // patiently reads a collection, again and again while the errors are such as pass, and while there is progress.
 func (n *snapshot) patiently(ctx context.Context, c collection) error {
-	var before string
+	var before progress
 	for attempt := 0; ; attempt++ {
 		err := n.collection(ctx, c)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		var now string
-		if derr := n.s.do(ctx, func() { now = string(n.s.snap.progress[c.String()].After) }); derr != nil {
+		var now progress
+		if derr := n.s.do(ctx, func() { now = n.s.snap.progress[c.String()] }); derr != nil {
 			return derr
 		}
-		if now != before {
+		if string(now.After) != string(before.After) || now.Records != before.Records {
 			attempt, before = 0, now
 		}
 		if !connectors.IsRetriable(err) || attempt >= reconnects {
@@ -112,23 +113,50 @@ type span struct {
 	ticket connectors.LoadTicket
 }
 
-// collection walks along _id and hands spans to readers, which read side by side; they are emitted in order, so that how far it is can be told by
-// one _id.
+// collection reads the rest of a collection. A read that has begun by _id continues by _id.
 func (n *snapshot) collection(ctx context.Context, c collection) error {
-	var lo bson.RawValue
-	var lerr error
-	if err := n.s.do(ctx, func() {
-		snap := n.s.snap
-		delete(snap.windows, c) // of an earlier attempt
-		snap.ready = slices.DeleteFunc(snap.ready, func(k *chunk) bool { return k.coll == c })
-		snap.next[c] = 0
-		if after := snap.progress[c.String()].After; after != nil {
-			lo, lerr = idOf(after)
-		}
-	}); err != nil || lerr != nil {
-		return errors.Join(err, lerr)
-	}
 	coll := n.client.Database(c.db).Collection(c.name)
+	for {
+		from, err := n.resume(ctx, c)
+		if err != nil {
+			return err
+		}
+		var rest recordRange
+		if from.After == nil && !n.set.readsByKey {
+			if rest, err = n.chooseRecords(ctx, coll, from.Records); err != nil {
+				return err
+			}
+		}
+		if rest.Numbering == "" {
+			return n.readByKey(ctx, coll, c, from.After)
+		}
+		if err := n.readRecords(ctx, coll, c, rest); !errors.Is(err, errRenumbered) {
+			return err
+		}
+	}
+}
+
+// resume discards the chunks of an earlier attempt, and returns the progress of a collection.
+func (n *snapshot) resume(ctx context.Context, c collection) (from progress, err error) {
+	err = n.s.do(ctx, func() {
+		snap := n.s.snap
+		delete(snap.windows, c)
+		snap.ready = slices.DeleteFunc(snap.ready, func(k *chunk) bool { return k.coll == c })
+		snap.next[c], from = 0, snap.progress[c.String()]
+	})
+	return from, err
+}
+
+// readByKey walks along _id and hands spans to readers, which read side by side. The spans are emitted
+// in order, so that one _id describes the progress. after may be nil.
+func (n *snapshot) readByKey(ctx context.Context, coll *mongo.Collection, c collection, after json.RawMessage) error {
+	var lo bson.RawValue
+	if after != nil {
+		var err error
+		if lo, err = idOf(after); err != nil {
+			return err
+		}
+	}
 	kinds, err := kindsOf(ctx, coll)
 	if err != nil {
 		return err
@@ -273,8 +301,8 @@ func above(lo bson.RawValue) bson.D {
 // span reads one span, in as many chunks as its bytes need, and waits until they are emitted.
 func (n *snapshot) span(ctx context.Context, coll *mongo.Collection, c collection, kinds kinds, sp span, limit int, size *atomic.Int64) error {
 	for {
-		k := &chunk{coll: c, seq: sp.seq, touched: map[string]bool{}, emitted: make(chan struct{}), last: sp.hi.Type == 0, after: sp.hi}
-		if err := n.s.do(ctx, func() { n.s.snap.windows[c] = append(n.s.snap.windows[c], k) }); err != nil {
+		k := &chunk{coll: c, seq: sp.seq, last: sp.hi.Type == 0, after: sp.hi}
+		if err := n.register(ctx, k); err != nil {
 			return err
 		}
 		cur, err := coll.Find(ctx, kinds.between(sp.lo, sp.hi), chunkFind(limit))
@@ -302,24 +330,35 @@ func (n *snapshot) span(ctx context.Context, coll *mongo.Collection, c collectio
 				k.after = last
 			}
 		}
-		count := len(k.docs)
 		k.ticket, k.bytes = sp.ticket, bytes
-		if k.at, err = n.now(ctx); err != nil {
-			return err
-		}
-		n.s.listener.hurry(k.at)
-		if err := n.s.do(ctx, func() { n.s.snap.ready = append(n.s.snap.ready, k) }); err != nil {
-			return err
-		}
-		select {
-		case <-k.emitted:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if err := n.pace.Wait(ctx, count); err != nil || !k.cut {
+		if err := n.deliver(ctx, k); err != nil || !k.cut {
 			return err
 		}
 		sp.lo = k.after
+	}
+}
+
+// register has the stream note the changes of a chunk's collection. It must precede the read (I4).
+func (n *snapshot) register(ctx context.Context, k *chunk) error {
+	k.touched, k.emitted = map[string]bool{}, make(chan struct{})
+	return n.s.do(ctx, func() { n.s.snap.windows[k.coll] = append(n.s.snap.windows[k.coll], k) })
+}
+
+// deliver passes a chunk that has been read to the stream, and waits until it is emitted.
+func (n *snapshot) deliver(ctx context.Context, k *chunk) (err error) {
+	count := len(k.docs)
+	if k.at, err = n.now(ctx); err != nil {
+		return err
+	}
+	n.s.listener.hurry(k.at)
+	if err := n.s.do(ctx, func() { n.s.snap.ready = append(n.s.snap.ready, k) }); err != nil {
+		return err
+	}
+	select {
+	case <-k.emitted:
+		return n.pace.Wait(ctx, count)
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 

@@ -312,10 +312,12 @@ type chunk struct {
 	touched map[string]bool // documents that the stream has told of meanwhile; true: of some of their fields only
 	docs    []bson.Raw
 	// ticket is charged with bytes, the size of docs. It is nil if the chunk has none.
-	ticket  connectors.LoadTicket
-	bytes   int
-	at      place // the server's time after it was read
-	after   bson.RawValue
+	ticket connectors.LoadTicket
+	bytes  int
+	at     place // the server's time after it was read
+	after  bson.RawValue
+	// records replaces after in record order.
+	records recordRange
 	cut     bool // it has grown too big: what is behind after follows under the same number
 	last    bool
 	void    bool // its collection was dropped or renamed after its registration
@@ -344,7 +346,7 @@ func (n *snapshotState) describe(p *position) {
 		g := n.progress[c.String()]
 		if run = run && g.Done; run {
 			p.through = c.String()
-		} else if g.Done || g.After != nil {
+		} else if g.Done || g.hasBegun() {
 			p.progress[c.String()] = g
 		}
 	}
@@ -417,12 +419,12 @@ func (s *stream) emitChunk(ctx context.Context, k *chunk) error {
 			Value: &record.ChangeEvent{Table: t, Op: record.OpRead, After: row, Source: src},
 		})
 	}
-	g := progress{After: n.progress[k.coll.String()].After, Done: k.last && !k.cut}
+	g := progress{After: n.progress[k.coll.String()].After, Records: k.records, Done: k.last && !k.cut}
 	if k.after.Type != 0 {
 		g.After = idText(k.after)
 	}
 	if g.Done {
-		g.After, records = nil, s.endReload(records, k.coll)
+		g, records = progress{Done: true}, s.endReload(records, k.coll)
 	}
 	g.Reload = s.told.reloads[k.coll]
 	n.progress[k.coll.String()] = g

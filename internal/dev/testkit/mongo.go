@@ -2,6 +2,7 @@ package testkit
 
 import (
 	"context"
+	"errors"
 	"net/url"
 	"testing"
 	"time"
@@ -27,6 +28,30 @@ func MongoDB(t testing.TB) Mongo {
 func MongoInstance(t testing.TB, flags ...string) Mongo {
 	t.Helper()
 	return Mongo{URL: instance(t, "mongo", "", flags)}.awaitPrimary(t)
+}
+
+// MongoJoin adds a private member to the replica set of a MongoInstance, and waits for its initial sync.
+func MongoJoin(t testing.TB, primary Mongo) Mongo {
+	t.Helper()
+	host := Mongo{URL: instance(t, "mongo", "", []string{"testkit.member"})}.Host(t)
+	config := bson.D{{Key: "_id", Value: "rs0"}, {Key: "version", Value: 1000}, {Key: "members", Value: bson.A{
+		bson.M{"_id": 0, "host": primary.Host(t)}, bson.M{"_id": 1, "host": host},
+	}}}
+	admin := primary.Client(t).Database("admin")
+	if err := admin.RunCommand(t.Context(), bson.D{{Key: "replSetReconfig", Value: config}}).Err(); err != nil {
+		t.Fatalf("add the member %s: %v", host, err)
+	}
+	member := Mongo{URL: "mongodb://" + host + "/?directConnection=true"}
+	admin = member.Client(t).Database("admin")
+	Eventually(t, 2*time.Minute, "the initial sync", func() error {
+		var hello struct{ Secondary bool }
+		err := admin.RunCommand(t.Context(), bson.D{{Key: "hello", Value: 1}}).Decode(&hello)
+		if err == nil && !hello.Secondary {
+			return errors.New("the member is no secondary yet")
+		}
+		return err
+	})
+	return member
 }
 
 // MongoCluster starts a private sharded cluster with the shards "a" and "b", and returns its mongos.
