@@ -116,13 +116,13 @@ type span struct {
 // collection reads the rest of a collection. A read that has begun by _id continues by _id.
 func (n *snapshot) collection(ctx context.Context, c collection) error {
 	coll := n.client.Database(c.db).Collection(c.name)
-	for {
+	for pass := 0; ; pass++ { // the offset counts only the passes that have emitted a chunk
 		from, err := n.resume(ctx, c)
 		if err != nil {
 			return err
 		}
 		var rest recordRange
-		if from.After == nil && !n.set.readsByKey {
+		if from.After == nil && !n.set.readsByKey && pass <= passesMax {
 			if rest, err = n.chooseRecords(ctx, coll, from.Records); err != nil {
 				return err
 			}
