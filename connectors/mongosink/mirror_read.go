@@ -15,6 +15,7 @@ import (
 var _ interface {
 	connectors.TargetPlanner
 	connectors.TableScanner
+	contract.CopyNamer
 } = (*task)(nil)
 
 // withMirror calls read with an open mirror.
@@ -49,6 +50,21 @@ func (*task) PlanTargets(
 		if len(plans) > 0 && isForApplication(config) {
 			plans[0].Findings = append(plans[0].Findings, m.designer.warn(surveyed)...)
 		}
+		return err
+	})
+	return plans, err
+}
+
+// NameCopies implements contract.CopyNamer.
+func (*task) NameCopies(
+	ctx context.Context, config map[string]string, surveyed []connectors.SurveyedTable,
+) (plans []connectors.TargetPlan, err error) {
+	err = withMirror(ctx, config, func(m *mirror) (err error) {
+		plans, err = follow.PlanTargets(ctx, config, surveyed,
+			func(_ context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {
+				p.Name = m.names.Name(src, topic)
+				return nil
+			})
 		return err
 	})
 	return plans, err

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -29,6 +30,23 @@ func (*task) DescribeCopies(config map[string]string) contract.CopyLayout {
 	layout := contract.SharedLayout(config)
 	layout.ZeroNull, layout.Schemaless = true, true
 	return layout
+}
+
+var _ contract.CopyNamer = (*task)(nil)
+
+// NameCopies implements contract.CopyNamer.
+func (*task) NameCopies(ctx context.Context, config map[string]string, surveyed []connectors.SurveyedTable,
+) ([]connectors.TargetPlan, error) {
+	t := &task{}
+	defer t.Close()
+	if err := t.Open(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}); err != nil {
+		return nil, err
+	}
+	return follow.PlanTargets(ctx, config, surveyed,
+		func(_ context.Context, p *connectors.TargetPlan, topic string, src *record.Table) (err error) {
+			p.Name, err = t.indexName(src, topic)
+			return err
+		})
 }
 
 // ScanTable implements connectors.TableScanner. The columns are the fields of the mapping and of

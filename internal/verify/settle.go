@@ -116,6 +116,9 @@ func (m *mark) awaited(ctx context.Context, now time.Time) bool {
 
 // settle looks at the suspects that are due, and again until no more than most are left.
 func (c *Comparison) settle(ctx context.Context, most int) error {
+	if c.o.Once && len(c.suspects) > 0 {
+		return ErrDiffers
+	}
 	var shared *mark
 	for _, s := range c.suspects {
 		if s.mark == nil && shared == nil {

@@ -54,6 +54,8 @@ type Options struct {
 	RowsBefore int64
 	// Small means that the table probably has fewer rows than a chunk.
 	Small bool
+	// Once makes Run fail with ErrDiffers instead of waiting for rows that differ, and repeats no read.
+	Once bool
 	// Exact has every row compared here, not by sums that the databases compute.
 	Exact bool
 	// After is the key to go on behind, as Report.UpTo had it.
@@ -163,6 +165,9 @@ func New(o Options) *Comparison {
 
 // Progress is how many rows are compared. It may be called from any goroutine.
 func (c *Comparison) Progress() int64 { return c.rows.Load() }
+
+// ErrDiffers is the error of a comparison with Options.Once. The rows may only be on their way.
+var ErrDiffers error = refusal{errors.New("the first read has found a difference")}
 
 // errEnough ends a comparison that has found as many differences as were asked for.
 var errEnough = errors.New("enough")
@@ -404,7 +409,7 @@ func (c *Comparison) pace(ctx context.Context, rows int) error {
 func (c *Comparison) patiently(ctx context.Context, step func() error) error {
 	for n := 0; ; n++ {
 		err := step()
-		if err == nil || ctx.Err() != nil || !passes(err) || n == 9 {
+		if err == nil || ctx.Err() != nil || !passes(err) || n == 9 || c.o.Once {
 			return err
 		}
 		if err := (backoff.Policy{Min: 200 * time.Millisecond, Max: 30 * time.Second}).Wait(ctx, n); err != nil {

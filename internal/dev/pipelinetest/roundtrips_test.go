@@ -2,21 +2,26 @@ package pipelinetest
 
 import (
 	"fmt"
-	"net"
+	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/distance"
 )
 
 // distantURL returns the URL of a database behind a new proxy.
-func distantURL(t *testing.T, d *database) (string, *distance.Proxy) {
-	proxy, err := distance.Listen(net.JoinHostPort(d.host, d.port))
+func distantURL(t *testing.T, address string) (string, *distance.Proxy) {
+	parsed, err := url.Parse(address)
+	check(t, err)
+	proxy, err := distance.Listen(parsed.Host)
 	check(t, err)
 	t.Cleanup(proxy.Close)
-	return strings.Replace(d.url(), net.JoinHostPort(d.host, d.port), proxy.Addr(), 1), proxy
+	return strings.Replace(address, parsed.Host, proxy.Addr(), 1), proxy
 }
 
 // TestRoundTrips counts the requests at both ends of a pipeline, for the first change of each table
@@ -39,8 +44,8 @@ func TestRoundTrips(t *testing.T) {
 			if source.isPostgres() {
 				r.write("ANALYZE") // the comparison needs an estimate to know that a table is small
 			}
-			from, atSource := distantURL(t, source)
-			to, atTarget := distantURL(t, r.tg.sql)
+			from, atSource := distantURL(t, source.url())
+			to, atTarget := distantURL(t, r.tg.url)
 			r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], targets: [{url: %q}], verify: {every: 'off'}}",
 				from, to))
 			r.wait("copy")
@@ -75,5 +80,83 @@ func TestRoundTrips(t *testing.T) {
 				t.Errorf("after a change of the copy, the comparison gives %v:\n%s", err, report)
 			}
 		})
+	}
+}
+
+// TestRoundTripsOfConcurrentComparisons counts the serial requests of comparisons that cannot send
+// their statements together. One table after the other takes about twice the limits.
+func TestRoundTripsOfConcurrentComparisons(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	const tables = 64
+	for _, c := range []struct {
+		source, target, steps string
+		// perTable is the limit at the busier end.
+		perTable int
+	}{
+		{"postgres", "postgres", `{mapping: 'row.without("v")'}`, 12},
+		{"mariadb", "mariadb", `{mapping: 'row.id != 0'}`, 12},
+		{"postgres", "chdb", "", 3},
+		{"postgres", "mongodb", "", 8},
+		{"postgres", "opensearch", "", 6},
+	} {
+		t.Run(c.target, func(t *testing.T) {
+			source := sourceServer(t, c.source)(t)
+			r := tableRun{startNode(t), source, newTarget(t, c.target, nil)}
+			for i := range tables {
+				r.write(fmt.Sprintf("CREATE TABLE t%d (id int PRIMARY KEY, v varchar(9))", i))
+				r.write(fmt.Sprintf("INSERT INTO t%d VALUES (1, 'a'), (2, 'b')", i))
+			}
+			if source.isPostgres() {
+				r.write("ANALYZE")
+			}
+			from, atSource := distantURL(t, source.url())
+			to, atTarget := distantURL(t, r.tg.url)
+			r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], steps: [%s], targets: [{url: %q}], "+
+				"verify: {every: 'off'}}", from, c.steps, to))
+			r.wait("copy")
+			proxy := atTarget
+			if c.steps != "" { // steps read through the source's connector
+				proxy = atSource
+			}
+			proxy.SetDelay(20 * time.Millisecond)
+			proxy.Take()
+			output(t, r.pipeline("verify", "copy"))
+			got := proxy.Take()
+			proxy.SetDelay(0)
+			t.Logf("%d of %d round trips are serial", got.Serial, got.Total)
+			if most := c.perTable * tables; got.Serial > most {
+				t.Errorf("want at most %d; the requests begin with\n%s", most, strings.Join(got.Samples, "\n"))
+			}
+
+			// The estimate of t8 is outdated now, and the copy of t7 differs.
+			if source.isPostgres() {
+				r.write("INSERT INTO t8 SELECT g, 'a' FROM generate_series(3, 900) g")
+				r.wait("copy")
+			}
+			deleteOneRow(t, r.tg, "t7")
+			report, err := r.pipeline("verify", "copy").CombinedOutput()
+			if text := string(report); err == nil || strings.Count(text, "1 missing") != 1 ||
+				strings.Contains(text, "not compared") {
+				t.Errorf("after a delete in the copy, the comparison gives %v:\n%s", err, report)
+			}
+		})
+	}
+}
+
+// deleteOneRow deletes one of a copy's rows 1 and 2 directly. A sink would reload an empty copy.
+func deleteOneRow(t *testing.T, tg target, table string) {
+	switch a := tg.analyst.(type) {
+	case clickHouseAnalyst:
+		a.server.Query(t, "ALTER TABLE "+table+" DELETE WHERE id = 2 SETTINGS mutations_sync = 1")
+	case mongoAnalyst:
+		_, err := a.db.Collection(table).DeleteOne(t.Context(), bson.D{})
+		check(t, err)
+	case searchAnalyst:
+		if status := a.server.Call(t, http.MethodDelete, "/"+a.prefix+table+"/_doc/2", "", nil); status != http.StatusOK {
+			t.Fatalf("the delete has the status %d", status)
+		}
+	default:
+		execute(t, tg.sql.db, "DELETE FROM "+table+" WHERE id = 2")
 	}
 }

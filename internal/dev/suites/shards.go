@@ -282,7 +282,8 @@ var pipelineShards = []suite{
 			pipelinetest: `
 				TestRecentChangesAreChecked TestRecentDocumentsAreChecked TestComparisonResumes TestIdleCost
 				TestCheckOfTargetOnlyReads TestWorkerWithLabelsCompares TestWorkerProbesWithoutTheLeadersAccess
-				TestSweepMovesBetweenWorkers TestUsersRepairOutlivesItsWorker TestRoundTrips`,
+				TestSweepMovesBetweenWorkers TestUsersRepairOutlivesItsWorker TestRoundTrips
+				TestRoundTripsOfConcurrentComparisons`,
 		},
 	},
 	{

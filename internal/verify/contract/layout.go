@@ -1,6 +1,11 @@
 package contract
 
-import "strings"
+import (
+	"context"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+)
 
 // LayoutOf returns the layout of a sink's copies. task is nil or was never opened.
 func LayoutOf(task any, config map[string]string) CopyLayout {
@@ -27,4 +32,12 @@ func SharedLayout(config map[string]string) CopyLayout {
 		layout.Current = []Filter{{Column: "_millrace_valid_to", Value: new("9999-12-31 00:00:00")}}
 	}
 	return layout
+}
+
+// CopyNamer is a sink that scans its copies, and can name them without a request for each. Otherwise a
+// comparison takes the names from connectors.TargetPlanner.
+type CopyNamer interface {
+	// NameCopies returns a plan for each table, which has only the Name.
+	NameCopies(ctx context.Context, config map[string]string, tables []connectors.SurveyedTable,
+	) ([]connectors.TargetPlan, error)
 }

@@ -86,7 +86,7 @@ func (p *pass) close() {
 }
 
 func (r *Route) closeReader() {
-	if r.reader != nil {
+	if r.reader != nil && !r.keepsReader {
 		r.reader.Close()
 		r.reader = nil
 	}

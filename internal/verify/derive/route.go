@@ -115,6 +115,8 @@ type Route struct {
 	results map[string]*result
 	// reader is open during a comparison or a preview.
 	reader contract.RowReader
+	// keepsReader means that reader stays open for the next comparison.
+	keepsReader bool
 }
 
 // table is a table of the source, or the table of a sum.

@@ -27,8 +27,11 @@ func Pairs(ctx context.Context, from, to *End, tables []connectors.SurveyedTable
 	}
 	var plans []connectors.TargetPlan
 	if to.Tables == nil && len(tables) > 0 {
-		planner := TaskOf(to.Plugin).(connectors.TargetPlanner)
-		if plans, err = planner.PlanTargets(ctx, to.resolved, from.asNamedInMessages(tables)); err != nil {
+		plan := TaskOf(to.Plugin).(connectors.TargetPlanner).PlanTargets
+		if namer, ok := to.Task.(contract.CopyNamer); ok {
+			plan = namer.NameCopies
+		}
+		if plans, err = plan(ctx, to.resolved, from.asNamedInMessages(tables)); err != nil {
 			return nil, err
 		}
 	}

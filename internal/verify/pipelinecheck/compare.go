@@ -89,6 +89,8 @@ type attempt struct {
 	isWithdrawn bool
 	// from is the end of the part that an interrupted comparison has found equal, or nil.
 	from *checkpoint
+	// err is the error of the reads, or nil.
+	err error
 }
 
 // prove compares pairs, and reports each result once it is certain. It starts no further table after stop, unless
@@ -183,11 +185,16 @@ func (s *session) obstacle(p *pair) (cause, error) {
 	}
 }
 
-// compare compares a pair once.
-func (s *session) compare(ctx context.Context, p *pair) attempt {
+func (s *session) newAttempt(p *pair) attempt {
 	a := attempt{result: result{pair: p}}
 	a.Source, a.Sink, a.Table, a.AsOfUnixMS = p.id.source, p.id.sink, p.id.table, s.cluster.now().UnixMilli()
 	a.Node = s.cluster.Node
+	return a
+}
+
+// compare compares a pair once.
+func (s *session) compare(ctx context.Context, p *pair) attempt {
+	a := s.newAttempt(p)
 	if why, err := s.obstacle(p); err != nil {
 		a.cause = why
 		a.unknown(s.explain(err))
@@ -196,8 +203,12 @@ func (s *session) compare(ctx context.Context, p *pair) attempt {
 	if s.pace != nil && s.pace(ctx, 0) != nil {
 		return a // ctx has ended
 	}
-	a.from = s.resumeFrom(p)
-	s.compareCopy(ctx, &a, p.Pair)
+	if taken := s.takeAttempt(ctx, p); taken != nil {
+		a = *taken
+	} else {
+		a.from = s.resumeFrom(p)
+		s.compareCopy(ctx, &a, p.Pair)
+	}
 	if s.keysOnly {
 		return a
 	}
@@ -226,6 +237,7 @@ func (s *session) compareCopy(ctx context.Context, a *attempt, copied *pairing.P
 	halted := s.halted(s.recent, p.id)
 	c, err := s.compareRows(ctx, a, copied, &plan, halted != nil)
 	r := c.Report
+	a.err = err
 	keptExtra, keptChanged := r.KeptByKind()
 	if rows, ok := nameRows(copied, c); ok {
 		a.named = []namedRows{rows}
@@ -382,7 +394,8 @@ func (s *session) optionsFor(of *pair, p *pairing.Pair, plan columnPlan) verify.
 		// The switch compares the rows that change during a preparation.
 		o.SkipMoving = s.changes != nil && !s.quiet && !s.keysOnly
 	}
-	o.ChunkRows, o.Pace, o.Share = s.chunkRows(), s.pace, s.share
+	o.ChunkRows, o.Pace, o.Share = cmp.Or(s.glanceChunk, s.chunkRows()), s.pace, s.share
+	o.Once = s.glanceChunk > 0
 	o.Small = p.Table.Rows >= 0 && p.Table.Rows <= smallRows
 	return o
 }

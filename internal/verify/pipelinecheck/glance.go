@@ -26,12 +26,28 @@ type glanced struct {
 	// report is nil unless the pair was equal at asOfUnixMS.
 	report     *verify.Report
 	asOfUnixMS int64
+	// attempt replaces both after a concurrent glance. It is nil unless that has found no difference.
+	attempt *attempt
 }
+
+func (g *glanced) hasResult() bool { return g != nil && (g.report != nil || g.attempt != nil) }
+
+// glanceKind is the way in which a glance reads a pair.
+type glanceKind int
+
+const (
+	noGlance glanceKind = iota
+	// joinedGlance sends the statements of all tables together.
+	joinedGlance
+	// concurrentReads runs several comparisons at once (concurrent.go).
+	concurrentReads
+)
 
 // glanceAhead compares the next small tables together, unless that has been tried for the first one.
 // Their estimated rows fit into one chunk. The comparison of each pair then takes its result.
 func (s *session) glanceAhead(ctx context.Context, upcoming []*pair) {
-	if _, suits := s.glanceRows(ctx, upcoming[0]); !suits || upcoming[0].glanced != nil {
+	_, kind := s.planGlance(ctx, upcoming[0])
+	if kind == noGlance {
 		return
 	}
 	budget := int64(unpacedGlanceRows)
@@ -40,8 +56,8 @@ func (s *session) glanceAhead(ctx context.Context, upcoming []*pair) {
 	}
 	var chosen []*pair
 	for _, p := range upcoming[:min(len(upcoming), glanceTablesMax)] {
-		rows, suits := s.glanceRows(ctx, p)
-		if !suits || p.glanced != nil {
+		rows, own := s.planGlance(ctx, p)
+		if own != kind {
 			continue
 		}
 		if budget -= rows; budget < 0 {
@@ -49,43 +65,66 @@ func (s *session) glanceAhead(ctx context.Context, upcoming []*pair) {
 		}
 		chosen = append(chosen, p)
 	}
-	if len(chosen) < glanceTablesMin || !s.awaitSweep(ctx, chosen[0]) {
+	least, glance := glanceTablesMin, s.glanceJoined
+	if kind == concurrentReads {
+		least, glance = 2*tablesPerReader, s.glanceConcurrently
+	}
+	if len(chosen) < least || !s.awaitSweep(ctx, chosen[0]) {
 		return
 	}
 	s.announce("comparing small tables")
-	asOf, options := s.cluster.now().UnixMilli(), make([]verify.Options, len(chosen))
-	for i, p := range chosen {
-		options[i] = s.optionsFor(p, p.Pair, s.planColumns(ctx, p, p.id.table))
-		options[i].ChunkRows = int(2*max(0, p.rows()) + spareRows)
-	}
-	var equal []*pair
-	for i, report := range verify.Glance(ctx, options) {
-		chosen[i].glanced = &glanced{report, asOf}
-		if report != nil {
-			equal = append(equal, chosen[i])
-		}
-	}
+	glance(ctx, chosen)
 	if !s.keysOnly {
-		probeAhead(ctx, equal)
+		probeAhead(ctx, where(chosen, func(p *pair) bool { return p.glanced.hasResult() }))
 	}
 }
 
-// glanceRows estimates the rows of a pair's comparison, and reports whether a glance can do it.
-func (s *session) glanceRows(ctx context.Context, p *pair) (rows int64, suits bool) {
-	if p.err != nil || !p.Source.CanGlance() || !p.Copy.CanGlance() || s.repaired != nil {
-		return 0, false
+func (s *session) glanceJoined(ctx context.Context, pairs []*pair) {
+	asOf, options := s.cluster.now().UnixMilli(), make([]verify.Options, len(pairs))
+	for i, p := range pairs {
+		options[i] = s.optionsFor(p, p.Pair, s.planColumns(ctx, p, p.id.table))
+		options[i].ChunkRows = int(2*max(0, p.rows()) + spareRows)
 	}
-	rows, suits = p.rows(), p.rows() >= 0 && p.rows() <= smallRows
+	for i, report := range verify.Glance(ctx, options) {
+		pairs[i].glanced = &glanced{report: report, asOfUnixMS: asOf}
+	}
+}
+
+// planGlance says how a glance can read a pair that has had none, and estimates its rows.
+func (s *session) planGlance(ctx context.Context, p *pair) (rows int64, kind glanceKind) {
+	if p.err != nil || p.glanced != nil || s.repaired != nil {
+		return 0, noGlance
+	}
+	rows, isSmall := s.smallRowsOf(p)
+	if !isSmall || s.resumeFrom(p) != nil {
+		return 0, noGlance
+	}
+	switch _, obstacle := s.obstacle(p); {
+	case obstacle != nil:
+		return 0, noGlance
+	case p.Source.CanGlance() && p.Copy.CanGlance() && p.route.Examine(ctx, p.id.table).IsPlain():
+		return rows, joinedGlance
+	case p.canReadConcurrently():
+		p.route.Examine(ctx, p.id.table) // the session starts the functions, so that they outlast the readers
+		return rows, concurrentReads
+	}
+	return 0, noGlance
+}
+
+// smallRowsOf estimates the rows of a pair's comparison, with those of the tables that its steps read.
+func (s *session) smallRowsOf(p *pair) (rows int64, isSmall bool) {
+	rows, isSmall = p.rows(), p.rows() >= 0 && p.rows() <= smallRows
 	if c := s.changes[p.id]; c.only() != nil {
-		rows, suits = int64(len(c.keys)), len(c.keys) <= verify.GlanceKeys
+		rows, isSmall = int64(len(c.keys)), len(c.keys) <= verify.GlanceKeys
 	} else if s.keysOnly {
 		return 0, false
 	}
-	if !suits || s.resumeFrom(p) != nil {
-		return 0, false
+	for _, t := range p.sources {
+		if nameOf(t) != p.id.table {
+			rows += max(0, t.Rows)
+		}
 	}
-	_, obstacle := s.obstacle(p)
-	return rows, obstacle == nil && p.route.Examine(ctx, p.id.table).IsPlain()
+	return rows, isSmall
 }
 
 // awaitSweep waits while the leader holds a sweep up. The comparisons ask for their rows later.
@@ -106,13 +145,18 @@ func (a *attempt) takeGlance(ctx context.Context, o verify.Options) (*verify.Rep
 	}
 	report := g.report
 	g.report, a.AsOfUnixMS = nil, min(a.AsOfUnixMS, g.asOfUnixMS)
+	return report, payForRows(ctx, o.Pace, o.RowsPerSecond, report.Rows)
+}
+
+// payForRows waits as long as the read of some rows would have. pace may be nil.
+func payForRows(ctx context.Context, pace func(context.Context, int) error, rowsPerSecond int, rows int64) error {
 	switch {
-	case o.Pace != nil:
-		return report, o.Pace(ctx, int(report.Rows))
-	case o.RowsPerSecond > 0:
-		return report, backoff.Sleep(ctx, time.Duration(report.Rows)*time.Second/time.Duration(o.RowsPerSecond))
+	case pace != nil:
+		return pace(ctx, int(rows))
+	case rowsPerSecond > 0:
+		return backoff.Sleep(ctx, time.Duration(rows)*time.Second/time.Duration(rowsPerSecond))
 	}
-	return report, nil
+	return nil
 }
 
 // forgetGlances discards results that no comparison has taken, before they get old.
