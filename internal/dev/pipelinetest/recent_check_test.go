@@ -154,3 +154,25 @@ func TestRecentDocumentsAreChecked(t *testing.T) {
 		return c.Keys == int64(len(ids)) && c.LeftToSweep == "" && isSpoiled == isSwept
 	})
 }
+
+// Many tables with steps are checked concurrently. Only the wrong copy is repaired.
+func TestRecentChangesOfManyTables(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	source, spoiled := sourceServer(t, "mariadb")(t), newTarget(t, "postgres", nil)
+	n := startNode(t)
+	each := func(statement string) {
+		for i := range 12 {
+			execute(t, source.db, strings.ReplaceAll(statement, "@", fmt.Sprint("t", i)))
+		}
+	}
+	each("CREATE TABLE @ (id int PRIMARY KEY, v varchar(9)); INSERT INTO @ VALUES (1,'a'), (2,'a'), (3,'a')")
+	n.startChecked(source.url(), `[{mapping: 'row.v != "hidden"'}]`, newTarget(t, "mariadb", nil), spoiled)
+	spoilOnce(t, spoiled, "t7", "BEFORE UPDATE")
+	each("UPDATE @ SET v = 'b' WHERE id < 3")
+	n.awaitEachCopy(func(t api.PipelineTable, c api.RecentCheck) bool {
+		isWrong := t.Target == spoiled.kind && t.Table == "t7"
+		return c.Keys == 2 && (t.Proof.LastRepair != nil) == isWrong || n.hasCheckTimedOut(t)
+	})
+	output(t, n.pipeline("verify", "shop"))
+}

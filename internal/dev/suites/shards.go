@@ -283,7 +283,7 @@ var pipelineShards = []suite{
 				TestRecentChangesAreChecked TestRecentDocumentsAreChecked TestComparisonResumes TestIdleCost
 				TestCheckOfTargetOnlyReads TestWorkerWithLabelsCompares TestWorkerProbesWithoutTheLeadersAccess
 				TestSweepMovesBetweenWorkers TestUsersRepairOutlivesItsWorker TestRoundTrips
-				TestRoundTripsOfConcurrentComparisons`,
+				TestRoundTripsOfConcurrentComparisons TestRecentChangesOfManyTables`,
 		},
 	},
 	{

@@ -79,13 +79,17 @@ func (c *changes) only() iter.Seq[change.Row] {
 		return nil
 	}
 	return func(yield func(change.Row) bool) {
+		row := make(change.Row, len(c.columns)) // the copies of a table may be compared at once
+		for i, f := range c.columns {
+			row[i] = &change.Field{Name: f.Name, Type: f.Type}
+		}
 		for _, key := range slices.Sorted(maps.Keys(c.keys)) { // so that several copies share their reads
 			rest := []byte(key)
-			for _, f := range c.columns {
+			for _, f := range row {
 				end := 4 + binary.BigEndian.Uint32(rest)
 				f.Value, rest = rest[4:end], rest[end:]
 			}
-			if !yield(c.columns) {
+			if !yield(row) {
 				return
 			}
 		}

@@ -75,3 +75,20 @@ func FuzzChangedKeys(f *testing.F) {
 		}
 	})
 }
+
+// The copies of a table share its changes, and a glance compares them at once.
+func TestReadersOfKeysAreIndependent(t *testing.T) {
+	c := &changes{keys: map[string]bool{}}
+	for _, id := range []string{"1", "2"} {
+		c.add(&change.Change{Row: change.Row{{Name: "id", Type: change.Integer, Value: []byte(id)}}}, []string{"id"})
+	}
+	var got []string
+	for outer := range c.only() {
+		for inner := range c.only() {
+			got = append(got, string(outer[0].Value)+string(inner[0].Value))
+		}
+	}
+	if text := strings.Join(got, " "); text != "11 12 21 22" {
+		t.Errorf("got %s", text)
+	}
+}
