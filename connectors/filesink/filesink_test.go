@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/johannesboyne/gofakes3"
@@ -246,17 +247,24 @@ var errFlaky = errors.New("injected")
 // flaky is a store whose steps fail before or after they are done.
 type flaky struct {
 	store
+	mu  sync.Mutex // guards rng, because a task works on several folders at once
 	rng *rand.Rand
 }
 
+func (f *flaky) failsNow() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.rng.IntN(12) == 0
+}
+
 func (f *flaky) step(do func() error) error {
-	if f.rng.IntN(12) == 0 {
+	if f.failsNow() {
 		return errFlaky
 	}
 	if err := do(); err != nil {
 		return err
 	}
-	if f.rng.IntN(12) == 0 {
+	if f.failsNow() {
 		return errFlaky
 	}
 	return nil
@@ -277,7 +285,7 @@ type flakyDraft struct {
 }
 
 func (d *flakyDraft) write(ctx context.Context, b []byte) error {
-	if d.f.rng.IntN(12) == 0 {
+	if d.f.failsNow() {
 		return errFlaky // afterwards is for the store to hide: it knows whether it has counted the bytes
 	}
 	return d.draft.write(ctx, b)
@@ -375,7 +383,7 @@ func crashes(t *testing.T, seed uint64, at place, config map[string]string) {
 		if next < durable {
 			t.Fatalf("seed %d: the files say %d, the group was told of %d", seed, next, durable)
 		}
-		f := &flaky{k.store, rng}
+		f := &flaky{store: k.store, rng: rng}
 		k.store, k.parts[tp0].led = f, &flakyLedger{k.parts[tp0].led, f}
 		for range 1 + rng.IntN(12) {
 			n := 1 + rng.Int64N(20)
