@@ -66,11 +66,16 @@ var rules = []rule{
 	{
 		from: []string{"connectors/*/..."}, except: []string{
 			"connectors/all", "connectors/connectortest/...", "connectors/record/...", "connectors/configdef/...",
-			"connectors/kafkamirror", "connectors/httpsink",
+			"connectors/kafkamirror", "connectors/httpsink", "connectors/auditsink",
 		},
 		// connectors/transform/mapping is no connector but the language of expressions, which worker/transform runs, too.
 		allow: slices.Concat(forConnectors, []string{"connectors/transform/mapping"}),
 		why:   "a connector is the contract and a driver: it could live in another repository, and knows no other connector",
+	},
+	{
+		from:  []string{"connectors/auditsink"},
+		allow: slices.Concat(forConnectors, []string{"internal/format/change"}),
+		why:   "an audit log spells the values of enums as steps see them",
 	},
 	{
 		from: []string{"connectors/httpsink"},
