@@ -129,10 +129,12 @@ func TestRoundTripsOfConcurrentComparisons(t *testing.T) {
 				t.Errorf("want at most %d; the requests begin with\n%s", most, strings.Join(got.Samples, "\n"))
 			}
 
-			// The estimate of t8 is outdated now, and the copy of t7 differs.
+			// The estimate of t8 becomes wrong, the source refuses most readers, and the copy of t7 differs.
 			if source.isPostgres() {
 				r.write("INSERT INTO t8 SELECT g, 'a' FROM generate_series(3, 900) g")
 				r.wait("copy")
+				admin, _ := testkit.PostgreSQL(t).Database(t)
+				execute(t, admin, "ALTER ROLE "+source.user+" CONNECTION LIMIT 8")
 			}
 			deleteOneRow(t, r.tg, "t7")
 			report, err := r.pipeline("verify", "copy").CombinedOutput()
