@@ -65,7 +65,11 @@ func (d Deps) CheckGap(ctx context.Context, a *kafka.Admin, in Input) error {
 	if json.Unmarshal(in.Notes[lossNote], &earlier) != nil {
 		earlier = loss{}
 	}
+	// Spread tasks share the note, so a move of another task's offset also ends the failure.
 	var lastMove uint64
+	for _, topic := range d.Settings.Topics {
+		lastMove = max(lastMove, d.VoidBelow(connectors.TopicPartition{Topic: topic}))
+	}
 	for _, tp := range in.Partitions {
 		moved := d.VoidBelow(connectors.TopicPartition(tp))
 		lastMove = max(lastMove, moved)
