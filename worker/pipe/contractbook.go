@@ -99,9 +99,9 @@ func (b *contractBook) reread(ctx context.Context) (hasRead bool, _ error) {
 	return true, nil
 }
 
-// save returns when the changed contracts are durable. All sources of a sink share them, so spread
-// tasks leave each change to the single task. Other further tasks only help with a load, whose
-// tables task 0 also gets.
+// save returns when the changed contracts are durable. Only task 0 of a sink that is not spread
+// stores them. All sources share the contracts, so a spread task with news waits for the single task.
+// A helper of a shared load stores nothing, because task 0 sees the same tables.
 func (b *contractBook) save(ctx context.Context) error {
 	if b.HasNews() && b.deps.SingleTask != nil {
 		if err := b.deps.SingleTask(ctx); err != nil {

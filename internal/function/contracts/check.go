@@ -45,8 +45,12 @@ func (b *Book) Check(step *Step, s Sighting) Verdict {
 		c.Latest = latest
 		b.markUnsaved(c)
 	}
-	if gets && len(v.Issues) == 0 && c.admit(&step.Needs, s.Shape) {
-		b.touch(c)
+	if !gets || len(v.Issues) > 0 {
+		return v
+	}
+	if changed, isNews := c.admit(&step.Needs, s.Shape); changed {
+		b.hasNews = b.hasNews || isNews
+		b.markUnsaved(c)
 		b.deleteReplaced(c)
 	}
 	return v

@@ -104,7 +104,9 @@ func (c *Contract) predates(shape Shape, column string) bool {
 }
 
 // admit adds the columns of a shape that has passed, and reports whether the contract has changed.
-func (c *Contract) admit(n *Needs, shape Shape) (changed bool) {
+// isNews means that later checks depend on the change: it adds a column, or the first known type of
+// a column that the step reads.
+func (c *Contract) admit(n *Needs, shape Shape) (changed, isNews bool) {
 	if c.Columns == nil {
 		c.Columns = map[string]Column{}
 	}
@@ -121,9 +123,10 @@ func (c *Contract) admit(n *Needs, shape Shape) (changed bool) {
 		if !ok || isFree && kind != "" && kind != known.Kind {
 			known.Kind = kind
 			c.Columns[name], changed = known, true
+			isNews = isNews || !ok || c.reads(n, name)
 		}
 	}
-	return changed
+	return changed, isNews
 }
 
 // addRenames keeps the renames that can matter, and reports whether any is new. Uncertain ones are

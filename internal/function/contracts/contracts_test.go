@@ -322,3 +322,22 @@ func FuzzParsePolicy(f *testing.F) {
 		}
 	})
 }
+
+func TestTypeOfUnreadColumnIsNoNews(t *testing.T) {
+	s, b := newStory(t, "row.change('card', row.name)"), NewBook("sink")
+	for _, c := range []struct {
+		shape  string
+		isNews bool
+	}{
+		{"users card name: born", true},
+		{"users card name: born:" + string(Date), false},
+		{"users card name: born", false},
+		{"users card name born", true},
+		{"users card name born added", true},
+	} {
+		if v := b.Check(&s.step, sighting(c.shape)); len(v.Issues) > 0 || b.HasNews() != c.isNews {
+			t.Errorf("%s: issues %v, news %t", c.shape, v.Issues, b.HasNews())
+		}
+		_ = b.Save(s.store)
+	}
+}

@@ -65,8 +65,9 @@ func (b *Book) Restore(notes map[string]json.RawMessage) error {
 	return err
 }
 
-// HasNews reports whether Save would store more than another Contract.Latest. That field alternates
-// between the shapes of a table's shards.
+// HasNews reports whether the book has an unsaved change that later checks depend on. Changes of
+// Contract.Latest, and of the type of a column that the step does not read, do not count. Shards
+// with different shapes cause those changes all the time.
 func (b *Book) HasNews() bool { return b.hasNews }
 
 // Save passes the changed contracts to store, if there are any. No result may be written before it
