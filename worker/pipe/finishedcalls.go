@@ -31,6 +31,7 @@ type finishedCalls struct {
 	// isSerial is true if any call may depend on all earlier ones, through keyed state.
 	isSerial bool
 	// loadedEnd is the offset after the loaded results while the topic still has them, or 0.
+	// It is always 0 in a spread task, which must not delete the results of slower tasks.
 	loadedEnd atomic.Int64
 
 	mu      sync.Mutex // guards the rest
@@ -59,14 +60,30 @@ func loadFinishedCalls(ctx context.Context, d runner.Deps, o *Options) *finished
 		called: map[dispatch.Key]bool{},
 	}
 	err := k.withAdmin(ctx, loadTimeout, func(ctx context.Context, admin *kafka.Admin) error {
-		end, err := k.results.Load(ctx, d.Kafka, admin, k.topic)
-		k.loadedEnd.Store(end)
+		foreign, err := topicsOfOtherTasks(ctx, d, admin)
+		if err != nil {
+			return err
+		}
+		end, err := k.results.Load(ctx, d.Kafka, admin, k.topic, foreign)
+		if !d.IsSpread {
+			k.loadedEnd.Store(end)
+		}
 		return err
 	})
 	if err != nil && ctx.Err() == nil {
 		d.Logger.Warn("cannot load the step's finished calls; some may be repeated", "topic", k.topic, "err", err)
 	}
 	return k
+}
+
+// topicsOfOtherTasks returns the input topics that a spread task leaves to its siblings.
+func topicsOfOtherTasks(ctx context.Context, d runner.Deps, admin *kafka.Admin) ([]string, error) {
+	if !d.IsSpread {
+		return nil, nil
+	}
+	own, err := d.Input(ctx, admin)
+	isOwn := func(topic string) bool { return slices.Contains(own, kafka.TopicPartition{Topic: topic}) }
+	return slices.DeleteFunc(slices.Clone(d.Settings.Topics), isOwn), err
 }
 
 func (k *finishedCalls) withAdmin(ctx context.Context, limit time.Duration,
@@ -106,6 +123,9 @@ func (k *finishedCalls) save(ctx context.Context) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if k.deps.IsSpread {
+		k.forgetEarlier() // the topic still has them
+	}
 	if isInTopic := k.loadedEnd.Load() > 0; isInTopic || k.results.IsEmpty() {
 		return
 	}
@@ -146,7 +166,7 @@ func (k *finishedCalls) add(digest string, in []kafka.Fetched, out []Outcome) {
 			continue
 		}
 		if input, ok := k.inputs.hash(digest, &in[i]); ok {
-			k.results.Add(input, encodeOutcome(&out[i]))
+			k.results.Add(in[i].Topic, input, encodeOutcome(&out[i]))
 		}
 	}
 }
@@ -190,7 +210,7 @@ func (k *finishedCalls) take(digest string, m *kafka.Fetched) (o Outcome, ok boo
 		k.usedAt = time.Now()
 	}
 	if ok {
-		k.results.Add(input, encodeOutcome(&o)) // the task may stop again before it stores the outcome
+		k.results.Add(m.Topic, input, encodeOutcome(&o)) // the task may stop again before it stores the outcome
 		return o, true
 	}
 	for _, key := range keys {

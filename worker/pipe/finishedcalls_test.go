@@ -62,3 +62,41 @@ func TestFinishedCallsServeOnlyEqualCalls(t *testing.T) {
 	requireActions("another row", afterStop(true, unchanged), "v1", []kafka.Fetched{row(3, 3)}, 0)
 	requireActions("another config", afterStop(true, func() { d.Config["function.config.salt"] = "2" }), "v1", in[2:], 0)
 }
+
+func TestSpreadTasksShareFinishedCalls(t *testing.T) {
+	t.Parallel()
+	d, admin := bench(t)
+	d.Pipeline, d.Settings.Topics = "p", []string{"in", "other"}
+	if err := admin.EnsureTopic(t.Context(), "other", d.Settings.Creation.Default); err != nil {
+		t.Fatal(err)
+	}
+	d.Gate.Set(true)
+	start := func(task, tasks int) *finishedCalls {
+		d.Task, d.Tasks, d.IsSpread = task, tasks, tasks > 1
+		return loadFinishedCalls(t.Context(), d, &Options{Program: true})
+	}
+	row := func(topic string, id int) *kafka.Fetched {
+		m := streamMessage("t", testRow{ID: id})
+		return &kafka.Fetched{Topic: topic, Offset: int64(id), Value: m.Value, Headers: m.Headers}
+	}
+	callAndStop := func(k *finishedCalls, a, b *kafka.Fetched) {
+		k.add("v1", []kafka.Fetched{*a, *b}, []Outcome{{Action: Keep}, {Action: Keep}})
+		k.save(t.Context())
+	}
+	callAndStop(start(0, 1), row("in", 1), row("other", 1))
+	fast := start(0, 2)
+	fast.emptyTopic(t.Context())
+	slow := start(1, 2)
+	if !fast.has("v1", row("in", 1)) || !slow.has("v1", row("other", 1)) {
+		t.Error("a spread task lacks its own result")
+	}
+	if fast.has("v1", row("other", 1)) || slow.has("v1", row("in", 1)) {
+		t.Error("a spread task has loaded the result of another")
+	}
+	fast.save(t.Context())
+	callAndStop(slow, row("other", 2), row("other", 3))
+	single := start(0, 1)
+	if entries := single.loadedEnd.Load(); entries != 4 || !single.has("v1", row("other", 3)) {
+		t.Errorf("the topic has %d entries, want each of the 4 results once", entries)
+	}
+}

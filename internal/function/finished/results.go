@@ -32,24 +32,33 @@ func (in Input) cipher() cipher.AEAD {
 }
 
 type recentResult struct {
+	source string
 	input  Input
 	result []byte
+}
+
+// entry is a saved result. source is the topic of the call's input, and value is the result's name,
+// followed by the sealed result.
+type entry struct {
+	source string
+	value  []byte
 }
 
 // Results has the recent results of a task, and the saved results of earlier tasks. The zero value
 // is empty. It is not safe for concurrent use.
 type Results struct {
 	// recent has the oldest first.
-	recent      []recentResult
-	recentBytes int
-	// earlier has sealed results.
-	earlier      map[name][]byte
+	recent       []recentResult
+	recentBytes  int
+	earlier      map[name]entry
 	earlierBytes int
 }
 
-// Add notes the result of a call. If the memory is full, it forgets the oldest results.
-func (r *Results) Add(in Input, result []byte) {
-	r.recent, r.recentBytes = append(r.recent, recentResult{in, result}), r.recentBytes+entryBytes+len(result)
+// Add notes the result of a call, whose input comes from the topic source. If the memory is full, it
+// forgets the oldest results.
+func (r *Results) Add(source string, in Input, result []byte) {
+	r.recent = append(r.recent, recentResult{source, in, result})
+	r.recentBytes += entryBytes + len(result)
 	for r.recentBytes > bytesMax {
 		r.recentBytes -= entryBytes + len(r.recent[0].result)
 		r.recent[0] = recentResult{}
@@ -67,46 +76,45 @@ func (r *Results) ForgetEarlier() { r.earlier, r.earlierBytes = nil, 0 }
 func (r *Results) HasEarlier() bool { return len(r.earlier) > 0 }
 
 // Has reports whether an earlier task has left a result for an input.
-func (r *Results) Has(in Input) bool { return r.earlier[in.name()] != nil }
+func (r *Results) Has(in Input) bool { return r.earlier[in.name()].value != nil }
 
 // Take removes and returns the result that an earlier task has left for an input, or returns nil.
 func (r *Results) Take(in Input) []byte {
 	id := in.name()
-	sealed := r.earlier[id]
-	if sealed == nil {
+	saved, ok := r.earlier[id]
+	if !ok {
 		return nil
 	}
 	delete(r.earlier, id)
-	result, _ := in.cipher().Open(nil, nil, sealed, nil) // a damaged entry costs a call
+	result, _ := in.cipher().Open(nil, nil, saved.value[len(id):], nil) // a damaged entry costs a call
 	return result
 }
 
-// sealAll returns all results as entries: a name, followed by the sealed result. A later entry
-// replaces an earlier one with its name.
-func (r *Results) sealAll() (entries [][]byte) {
+// sealAll returns all results as entries. A later entry replaces an earlier one with its name.
+func (r *Results) sealAll() (entries []entry) {
 	room := bytesMax - r.recentBytes
-	for id, sealed := range r.earlier {
-		room -= entryBytes + len(sealed)
+	for _, e := range r.earlier {
+		room -= entryBytes + len(e.value)
 		if room < 0 {
 			break
 		}
-		entries = append(entries, slices.Concat(id[:], sealed))
+		entries = append(entries, e)
 	}
 	for _, x := range r.recent {
 		id := x.input.name()
-		entries = append(entries, x.input.cipher().Seal(id[:], nil, x.result, nil))
+		entries = append(entries, entry{x.source, x.input.cipher().Seal(id[:], nil, x.result, nil)})
 	}
 	return entries
 }
 
 // restore adds an entry of sealAll. If the topic has several stops' entries, the older ones may go.
-func (r *Results) restore(entry []byte) {
-	if len(entry) <= len(name{}) {
+func (r *Results) restore(e entry) {
+	if len(e.value) <= len(name{}) {
 		return
 	}
 	if r.earlier == nil || r.earlierBytes > 2*bytesMax {
-		r.earlier, r.earlierBytes = map[name][]byte{}, 0
+		r.earlier, r.earlierBytes = map[name]entry{}, 0
 	}
-	r.earlier[name(entry)] = slices.Clone(entry[len(name{}):])
-	r.earlierBytes += len(entry)
+	r.earlier[name(e.value)] = entry{e.source, slices.Clone(e.value)}
+	r.earlierBytes += len(e.source) + len(e.value)
 }

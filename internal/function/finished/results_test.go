@@ -16,14 +16,14 @@ func afterStop(r *Results) *Results {
 
 func TestResultServesOnceAndOnlyItsInput(t *testing.T) {
 	var first Results
-	first.Add(Input{1}, []byte("replaced"))
-	first.Add(Input{1}, []byte("secret one"))
-	first.Add(Input{2}, []byte("secret two"))
+	first.Add("t", Input{1}, []byte("replaced"))
+	first.Add("t", Input{1}, []byte("secret one"))
+	first.Add("t", Input{2}, []byte("secret two"))
 	if first.Take(Input{1}) != nil {
 		t.Error("a task has got its own result, so a retry would make no call")
 	}
 	for _, entry := range first.sealAll() {
-		if in := (Input{1}); bytes.Contains(entry, []byte("secret")) || bytes.Contains(entry, in[:]) {
+		if in := (Input{1}); bytes.Contains(entry.value, []byte("secret")) || bytes.Contains(entry.value, in[:]) {
 			t.Errorf("the entry %q shows its result or its key", entry)
 		}
 	}
@@ -41,11 +41,12 @@ func TestResultServesOnceAndOnlyItsInput(t *testing.T) {
 
 func TestDamagedEntryIsNoResult(t *testing.T) {
 	var first, second Results
-	first.Add(Input{1}, []byte("result"))
+	first.Add("t", Input{1}, []byte("result"))
 	entry := first.sealAll()[0]
-	entry[len(entry)-1]++
+	entry.value[len(entry.value)-1]++
 	second.restore(entry)
-	second.restore(entry[:3])
+	entry.value = entry.value[:3]
+	second.restore(entry)
 	if got := second.Take(Input{1}); got != nil {
 		t.Errorf("got %q", got)
 	}
@@ -55,7 +56,7 @@ func TestOldestResultsLeaveFullMemory(t *testing.T) {
 	var r Results
 	const count = 40
 	for i := range byte(count) {
-		r.Add(Input{i}, make([]byte, 1<<20))
+		r.Add("t", Input{i}, make([]byte, 1<<20))
 	}
 	if next := afterStop(&r); r.recentBytes > bytesMax || next.Has(Input{0}) || !next.Has(Input{count - 1}) {
 		t.Errorf("%d results with %d bytes are left", len(r.recent), r.recentBytes)

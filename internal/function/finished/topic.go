@@ -26,9 +26,9 @@ func (r *Results) IsEmpty() bool { return len(r.recent)+len(r.earlier) == 0 }
 // Save writes all results to an existing topic.
 func (r *Results) Save(ctx context.Context, producer *kafka.Producer, topic string) error {
 	var msgs []kafka.Message
-	for _, entry := range r.sealAll() {
-		if len(entry) <= messageBytesMax {
-			msgs = append(msgs, kafka.Message{Topic: topic, Value: entry})
+	for _, e := range r.sealAll() {
+		if len(e.value) <= messageBytesMax {
+			msgs = append(msgs, kafka.Message{Topic: topic, Key: []byte(e.source), Value: e.value})
 		}
 	}
 	if err := producer.Send(ctx, msgs); err != nil {
@@ -38,14 +38,18 @@ func (r *Results) Save(ctx context.Context, producer *kafka.Producer, topic stri
 }
 
 // Load reads the results from a topic, and returns the offset after them. A missing topic has none.
-// After an error, r may have some of them.
-func (r *Results) Load(ctx context.Context, c kafka.Config, admin *kafka.Admin, topic string) (end int64, _ error) {
+// It skips the results of the sources in skipped. After an error, r may have some of the results.
+func (r *Results) Load(
+	ctx context.Context, c kafka.Config, admin *kafka.Admin, topic string, skipped []string,
+) (end int64, _ error) {
 	topics, err := admin.Topics(ctx) // asking for the topic itself could create it, or be refused
 	if err != nil || !slices.Contains(topics, topic) {
 		return 0, err
 	}
 	err = kafka.ReadToEnd(ctx, c, admin, topic, []int32{0}, func(m kafka.Fetched) error {
-		r.restore(m.Value)
+		if source := string(m.Key); !slices.Contains(skipped, source) {
+			r.restore(entry{source, m.Value})
+		}
 		end = m.Offset + 1
 		return nil
 	})
