@@ -35,6 +35,9 @@ const contextProtocol = 8
 // savedRowsProtocol is the first protocol whose nodes mark changes, and save the rows that they replace.
 const savedRowsProtocol = 9
 
+// spreadProtocol is the first protocol whose nodes can spread and gather the tasks of a sink.
+const spreadProtocol = 9
+
 // Pipelines returns the service that manages pipelines.
 func (h *Herder) Pipelines() *pipeline.Service { return h.pipelines }
 
@@ -187,6 +190,8 @@ func (c pipelineCluster) KnowsOrders() bool { return c.allSpeak(ordersProtocol) 
 func (c pipelineCluster) KnowsContext() bool { return c.allSpeak(contextProtocol) }
 
 func (c pipelineCluster) KnowsSavedRows() bool { return c.allSpeak(savedRowsProtocol) }
+
+func (c pipelineCluster) KnowsSpreading() bool { return c.allSpeak(spreadProtocol) }
 
 // allSpeak reports whether all live nodes know a protocol.
 func (c pipelineCluster) allSpeak(protocol int) bool {

@@ -183,6 +183,8 @@ type Cluster interface {
 	KnowsContext() bool
 	// KnowsSavedRows is the same for the marks of changes, and for saved rows.
 	KnowsSavedRows() bool
+	// KnowsSpreading is the same for sinks whose sources spread over several tasks.
+	KnowsSpreading() bool
 	// FunctionVersion identifies the code and settings that a function runs now, with those of its
 	// canary. It is empty for an unknown function.
 	FunctionVersion(name string) string

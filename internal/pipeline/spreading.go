@@ -35,7 +35,7 @@ func (s *spreader) run(ctx context.Context, service *Service, o observation) err
 		if policies[m.Name] == nil {
 			policies[m.Name] = &spread.Policy{}
 		}
-		facts := o.spreadFacts(m, service.cluster.Workers())
+		facts := o.spreadFacts(m, service.cluster)
 		if tasks := policies[m.Name].Wanted(facts, time.Now()); tasks != facts.Tasks {
 			next.Members[i], wanted[m.Name] = m.withTasks(tasks), tasks
 		}
@@ -55,11 +55,11 @@ func (s *spreader) run(ctx context.Context, service *Service, o observation) err
 	return nil
 }
 
-func (o observation) spreadFacts(sink Member, workers int) spread.Facts {
+func (o observation) spreadFacts(sink Member, cluster Cluster) spread.Facts {
 	tasks, _ := strconv.Atoi(sink.Config[config.TasksMax]) // a single task has none
 	facts := spread.Facts{
-		Sources: len(sink.inputs()), Workers: workers, Tasks: max(tasks, 1),
-		Runs: o.runs(sink) && !o.Changing() && !o.CutOver, Obstacle: o.spreadObstacle(sink),
+		Sources: len(sink.inputs()), Workers: cluster.Workers(), Tasks: max(tasks, 1),
+		Runs: o.runs(sink) && !o.Changing() && !o.CutOver, Obstacle: o.spreadObstacle(sink, cluster),
 	}
 	for _, task := range o.reports[sink.Name].Tasks {
 		facts.Reports = append(facts.Reports, spread.Report(task.Detail[spread.Detail]))
@@ -67,7 +67,7 @@ func (o observation) spreadFacts(sink Member, workers int) spread.Facts {
 	return facts
 }
 
-func (o observation) spreadObstacle(sink Member) spread.Reason {
+func (o observation) spreadObstacle(sink Member, cluster Cluster) spread.Reason {
 	switch {
 	case sink.AsTarget().Effects:
 		return spread.OneCaller
@@ -75,6 +75,8 @@ func (o observation) spreadObstacle(sink Member) spread.Reason {
 		return spread.OneWriter
 	case sink.Config[connectors.StreamParallelKey] != "true":
 		return spread.NotParallel
+	case !cluster.KnowsSpreading():
+		return spread.MixedVersions
 	case o.hasRoundedValues(sink):
 		return spread.RoundedValues
 	case o.awaitsFirstLoad(sink):
@@ -101,12 +103,12 @@ func (o observation) awaitsFirstLoad(sink Member) bool {
 }
 
 // showSingleTasks says why running targets with several sources have a single task.
-func (o observation) showSingleTasks(status *api.PipelineStatus) {
+func (o observation) showSingleTasks(status *api.PipelineStatus, cluster Cluster) {
 	for _, m := range o.With(api.RoleTarget) {
 		if !m.hasSeveralSources() {
 			continue
 		}
-		facts := o.spreadFacts(m, 0)
+		facts := o.spreadFacts(m, cluster)
 		if !facts.Runs || facts.Tasks > 1 {
 			continue
 		}
@@ -131,8 +133,9 @@ func (o observation) reportedTables(sink Member) (tables []api.TableProgress) {
 
 func (m Member) hasSeveralSources() bool { return m.Role == api.RoleTarget && len(m.inputs()) > 1 }
 
-// withTasks returns a sink with so many tasks. A worker of an earlier release would take further
-// tasks for helpers, and let the first one read all sources.
+// withTasks returns a copy of a sink with the given number of tasks. Several tasks also get the
+// placement label feature.spread, which keeps them off workers of an earlier release. Such a worker
+// would read all sources in task 0, and run the other tasks as helpers of a load.
 func (m Member) withTasks(tasks int) Member {
 	const label = config.SpreadLabel + "=true"
 	m.Config = maps.Clone(m.Config)

@@ -72,7 +72,7 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 	status.Notes = append(status.Notes, o.oldValueNotes()...)
 	status.Notes = append(status.Notes, o.transactionNotes()...)
 	status.Notes = append(status.Notes, sweep...)
-	o.showSingleTasks(status)
+	o.showSingleTasks(status, s.cluster)
 	for _, f := range s.functionsOf(p) {
 		if note := o.holdNote(f); note != "" {
 			status.Notes = append(status.Notes, note)

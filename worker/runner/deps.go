@@ -180,9 +180,11 @@ type Deps struct {
 	Live *Live
 	// Throttle keeps the task to max.records.per.second.
 	Throttle *Throttle
-	// IsSpread means that other tasks of a pipeline's sink read its other sources. SingleTask is that
-	// of connectors.TaskContext, and nil outside a sink.
-	IsSpread   bool
+	// IsSpread means that other tasks of a pipeline's sink read its other sources.
+	IsSpread bool
+	// SingleTask precedes work during which no other task of the sink may write. A spread task then
+	// asks the leader for a single task, and blocks until it is stopped. Any other task continues at
+	// once. It is nil outside a sink.
 	SingleTask func(context.Context) error
 	Faults     Faults
 }

@@ -20,15 +20,6 @@ func NewThrottle(n int) *Throttle {
 	return &Throttle{rate.NewLimiter(rate.Limit(n), n), n}
 }
 
-// Divide returns the throttle of one of so many tasks that share the limit.
-func (t *Throttle) Divide(tasks int) *Throttle {
-	if t == nil {
-		return nil
-	}
-	burst := max(t.burst/tasks, 1)
-	return &Throttle{rate.NewLimiter(t.limit.Limit()/rate.Limit(tasks), burst), burst}
-}
-
 // Wait waits until n more records may pass.
 func (t *Throttle) Wait(ctx context.Context, l *Live, n int) error {
 	if t == nil {

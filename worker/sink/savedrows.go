@@ -142,12 +142,23 @@ func (s *savedRows) next(hasMarker bool) (r guard.Request, isDue bool) {
 	if s.pacer.Paused() || !hasMarker && time.Since(s.counted) < countEvery {
 		return r, false
 	}
-	for _, table := range s.tables {
+	return guard.Request{Count: true}, isAnyUncounted(s.tables)
+}
+
+// hasUncounted reports whether a table's saved rows have yet to be counted.
+func (s *savedRows) hasUncounted() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return isAnyUncounted(s.tables)
+}
+
+func isAnyUncounted(tables map[string]guard.SavedTable) bool {
+	for _, table := range tables {
 		if table.Uncounted {
-			return guard.Request{Count: true}, true
+			return true
 		}
 	}
-	return r, false
+	return false
 }
 
 // finish ends the first waiting request.

@@ -67,9 +67,6 @@ func Run(
 		d.Tasks = 1
 	}
 	d.IsSpread = hasSeveralSources(d) && d.Tasks > 1
-	if d.IsSpread {
-		d.Throttle = d.Throttle.Divide(d.Tasks)
-	}
 	spreading := newSpreading(d, task)
 	d.SingleTask = spreading.requireSingleTask
 	connected, err := d.Connect(ctx)

@@ -55,11 +55,13 @@ func (s *spreading) requireSingleTask(ctx context.Context) error {
 }
 
 // tend runs between two inputs. isStaged means that a restart would repeat a large transaction.
-func (s *spreading) tend(ctx context.Context, tables *catalog, steps *pipe.Inline, isStaged bool) error {
+func (s *spreading) tend(
+	ctx context.Context, tables *catalog, steps *pipe.Inline, saved *savedRows, isStaged bool,
+) error {
 	if !s.maySpread && !s.deps.IsSpread {
 		return nil
 	}
-	reason := s.findReason(tables, steps)
+	reason := s.findReason(tables, steps, saved)
 	if s.deps.IsSpread {
 		if reason == "" {
 			return nil
@@ -77,11 +79,18 @@ func (s *spreading) tend(ctx context.Context, tables *catalog, steps *pipe.Inlin
 	return nil
 }
 
-// findReason returns a lasting need for the single task, or "". Held tables and parked keys have one,
-// because a catch-up repeats table events, and a user's request to skip a row names no task.
-func (s *spreading) findReason(tables *catalog, steps *pipe.Inline) spread.Reason {
+// findReason returns why the sink needs a single task for a longer time, or "". A held table needs
+// it because its catch-up repeats table events. A parked key needs it because a user's request to
+// skip a row does not name a task.
+func (s *spreading) findReason(tables *catalog, steps *pipe.Inline, saved *savedRows) spread.Reason {
 	if reason := steps.SingleTaskReason(); reason != "" {
 		return reason
+	}
+	if s.deps.Throttle != nil { // a busy source would get only its task's share of the rate
+		return spread.RateLimit
+	}
+	if saved != nil && saved.hasUncounted() { // the pause after a failed count is longer than spread.Calm
+		return spread.UncountedRows
 	}
 	for t := range tables.holding {
 		if t.openHold() != nil {

@@ -163,7 +163,7 @@ func (l *loop) tendTables(ctx context.Context, in *input) error {
 	if err := t.restoreIfLoaded(ctx); err != nil {
 		return err
 	}
-	if err := l.spreading.tend(ctx, t, l.function, l.open.staged); err != nil {
+	if err := l.spreading.tend(ctx, t, l.function, l.saved, l.open.staged); err != nil {
 		return err
 	}
 	if l.mayCatchUp() {

@@ -160,15 +160,16 @@ def handle(c):
         c.row['note'] = 'changed'
     return c
 `, "none")
-	capped := newTarget(t, "postgres", nil)
+	capped, paced := newTarget(t, "postgres", nil), newTarget(t, "postgres", nil)
 	_, receiver := httpInbox(t)
 	r.applyTargets(fmt.Sprintf("{name: hook, url: %q}", receiver),
 		targetAt("capped", capped, "steps: [{function: f, config: {function.calls.max: '2'}}]"),
-		targetAt("main", r.tg, `config: {max.records.per.second: '90'},
-			steps: [{mapping: "row.change('card', '***')", tables: [t]}, {function: f}]`))
+		targetAt("paced", paced, "steps: [{function: f, config: {function.calls.per.second: '900'}}]"),
+		targetAt("main", r.tg, `steps: [{mapping: "row.change('card', '***')", tables: [t]}, {function: f}]`))
 	r.awaitSpread()
 	r.awaitSingleTask("hook", spread.OneCaller)
 	r.awaitSingleTask("capped", spread.CappedCalls)
+	r.awaitSingleTask("paced", spread.RateLimit)
 	expect := func(query, want string) {
 		t.Helper()
 		r.wait("copy")
@@ -177,13 +178,8 @@ def handle(c):
 		}
 	}
 
-	// Each task passes 30 rows at once, and then 30 a second.
-	began := time.Now()
 	r.writeAll("INSERT INTO t (id, v) SELECT generate_series(51, 230), 1")
 	expect("SELECT sum(v) FROM t WHERE card = '***'", "540")
-	if took := time.Since(began); took < 5*time.Second {
-		t.Errorf("540 rows took %v, which is beyond the target's rate limit", took)
-	}
 	if tasks := len(r.sinkWorkers()); tasks != len(r.shards) {
 		t.Errorf("plain changes have left %d tasks", tasks)
 	}

@@ -8,6 +8,7 @@ const (
 	OneWriter     Reason = "one-writer"
 	OneCaller     Reason = "one-caller"
 	NotParallel   Reason = "not-parallel"
+	MixedVersions Reason = "mixed-versions"
 	AwaitsSource  Reason = "awaits-source"
 	RoundedValues Reason = "rounded-values"
 	Settling      Reason = "settling"
@@ -18,6 +19,9 @@ const (
 	KeyedState       Reason = "keyed-state"
 	OrderedCalls     Reason = "ordered-calls"
 	CappedCalls      Reason = "capped-calls"
+	RateLimit        Reason = "rate-limit"
+	UncountedRows    Reason = "uncounted-rows"
+	CappedCollection Reason = "capped-collection"
 	WaitingRows      Reason = "waiting-rows"
 	ShardedCluster   Reason = "sharded-cluster"
 	UnfinishedDesign Reason = "unfinished-design"
@@ -27,12 +31,16 @@ var explanations = map[Reason]string{
 	OneWriter:        "this kind of target needs a single writer",
 	OneCaller:        "its calls share one order and one limit",
 	NotParallel:      "its config lacks stream.parallel: true",
+	MixedVersions:    "a node runs an earlier release",
 	AwaitsSource:     "a source has not begun its first load",
 	RoundedValues:    "a restart would hide its warning about changed values",
 	Settling:         "it spreads after a while without table events",
 	KeyedState:       "its function keeps state",
 	OrderedCalls:     "its function has order_by",
 	CappedCalls:      "its function has a cap on concurrent calls",
+	RateLimit:        "it has a rate limit, which all sources share",
+	UncountedRows:    "it has yet to count its saved rows",
+	CappedCollection: "a capped collection must keep the order of its documents",
 	WaitingRows:      "a table or row waits",
 	ShardedCluster:   "a sharded cluster cannot reject the late writes of other tasks",
 	UnfinishedDesign: "an index, view or option of a collection is unfinished",

@@ -11,7 +11,8 @@ import "time"
 // Detail is the key of a task's Report among its details.
 const Detail = "spread"
 
-// Report is the wish of a task, or the Reason of a single task. The zero value asks for no change.
+// Report is a task's message to the leader about the number of tasks: Ready, Gather, or the Reason
+// why a single task must stay alone. The zero value asks for no change.
 type Report string
 
 const (
@@ -49,7 +50,8 @@ type Facts struct {
 	Reports []Report
 	// Runs is true if all tasks run, and no change of the pipeline has begun.
 	Runs bool
-	// Obstacle is the leader's reason against spreading. It does not gather spread tasks.
+	// Obstacle is the leader's reason to keep a single task from spreading. Tasks that are already
+	// spread continue, unless it is MixedVersions.
 	Obstacle Reason
 }
 
@@ -61,6 +63,9 @@ type Policy struct {
 
 // Wanted returns the number of tasks that the sink should have now.
 func (p *Policy) Wanted(f Facts, now time.Time) int {
+	if f.Obstacle == MixedVersions {
+		return 1 // an older node can become the leader, and would never answer Gather
+	}
 	maySpread := f.Runs && f.Obstacle == ""
 	for _, report := range f.Reports {
 		switch {
