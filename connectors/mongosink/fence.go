@@ -7,14 +7,17 @@ import (
 	"reflect"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
 	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/session" //nolint:staticcheck // see serverSession
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // fence keeps a delayed write from replacing a newer document (I1, I4).
@@ -28,7 +31,8 @@ import (
 type fence struct {
 	session *mongo.Session
 	state   *session.Server //nolint:staticcheck // see serverSession
-	// owns: a flush has succeeded, so a higher number at the server is that of a newer owner.
+	// owns means that a claim or a flush has succeeded. A higher number at the server then belongs
+	// to a newer owner.
 	owns bool
 }
 
@@ -77,6 +81,42 @@ func (f *fence) write(ctx context.Context, bulk func(context.Context) error) err
 		}
 		f.state.TxnNumber = highest + int64(time.Second) // the previous owner's clock was ahead of ours
 	}
+}
+
+// claimSession raises a session's number at the server, which then rejects former owners.
+//
+// A pipeline's task changes a counter in the catalog, because only a real change replicates the
+// number and so survives a failover. A single connector has no catalog, and must not create one. It
+// sends a delete that matches nothing.
+func (t *task) claimSession(ctx context.Context, f *fence) error {
+	catalog := t.client.Database(t.v.String(keyDatabase)).Collection(catalogName)
+	counter := operation("_id", "counter", "claims")
+	err := f.write(ctx, func(ctx context.Context) (err error) {
+		if t.tc.Config[contract.PipelineKey] == "" {
+			_, err = catalog.DeleteOne(ctx, counter)
+			return err
+		}
+		_, err = catalog.UpdateOne(ctx, counter, operation("$inc", "count", 1), options.UpdateOne().SetUpsert(true))
+		return err
+	})
+	f.owns = err == nil
+	return err
+}
+
+// claimOwnSession runs when the task opens. Otherwise a zombie would take a newer owner's number for
+// that of a former one at its first write, and overtake it. A single connector still waits for its
+// first flush if its database depends on the record, or its user may write only to some collections.
+func (t *task) claimOwnSession(ctx context.Context) error {
+	if strings.Contains(t.v.String(keyDatabase), "${") {
+		return nil
+	}
+	const codeUnauthorized = 13
+	err := t.claimSession(ctx, t.fence)
+	refusal, isRefused := errors.AsType[mongo.ServerError](err)
+	if err == nil || isRefused && refusal.HasErrorCode(codeUnauthorized) && t.tc.Config[contract.PipelineKey] == "" {
+		return nil
+	}
+	return fmt.Errorf("cannot take over from the task's former owner: %w", explain(err))
 }
 
 var longNumber = regexp.MustCompile(`\b\d{18,19}\b`)

@@ -3,9 +3,13 @@ package mongosink
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
@@ -59,6 +63,7 @@ func TestDelayedWriteAroundSpreading(t *testing.T) {
 	write := func(k *task, v string) error { return put(t, k, ev(orders(), record.OpUpdate, 1, v)) }
 	start := func(index, tasks int) *task {
 		k := &task{}
+		config := maps.Clone(config)
 		t.Cleanup(func() { _ = k.Close() })
 		noError(t, k.Open(t.Context(), connectors.TaskContext{Connector: "c", Task: index, Tasks: tasks, Config: config}))
 		noError(t, write(k, "newest"))
@@ -77,6 +82,7 @@ func TestDelayedWriteAroundSpreading(t *testing.T) {
 	expectFenced("the single task", single)
 	first := start(0, 3)
 	noError(t, write(last, "newest"))
+	config[connectors.StreamParallelKey] = "false" // as before a rollback
 	start(0, 1)
 	expectFenced("the first spread task", first)
 	expectFenced("the last spread task", last)
@@ -103,5 +109,44 @@ func TestFirstWriteOfEachAttempt(t *testing.T) {
 				t.Errorf("%s: the collection holds %s after the write of %q", uri, docs, v)
 			}
 		}
+	}
+}
+
+// I4: a zombie that has opened but never flushed does not overtake the next owner.
+func TestFirstWriteOfZombie(t *testing.T) {
+	srv := testkit.MongoDB(t)
+	for _, pipeline := range []string{"", "p"} {
+		db := srv.Database(t)
+		zombie := open(t, srv, db.Name(), contract.PipelineKey, pipeline)
+		next := open(t, srv, db.Name(), contract.PipelineKey, pipeline)
+		if pipeline != "" { // only the sessions in this collection survive a failover
+			id := bson.Raw(next.fence.state.SessionID).Lookup("id")
+			sessions := db.Client().Database("config").Collection("transactions")
+			if err := sessions.FindOne(t.Context(), bson.M{"_id.id": id}).Err(); err != nil {
+				t.Errorf("the claim is not replicated: %v", err)
+			}
+		}
+		noError(t, put(t, next, ev(orders(), record.OpUpdate, 1, "newest")))
+		if err := put(t, zombie, ev(orders(), record.OpUpdate, 1, "delayed")); !connectors.WantsRestart(err) {
+			t.Errorf("pipeline %q: the zombie's write: %v, want a refusal that ends its attempt", pipeline, err)
+		}
+	}
+}
+
+func TestCappedCollectionKeepsTheSingleTask(t *testing.T) {
+	srv := testkit.MongoDB(t)
+	db := srv.Database(t)
+	k := open(t, srv, db.Name())
+	m := &mirror{task: *k, db: k.client.Database(db.Name())}
+	m.designer.enabled = true
+	m.waiting = waiting{m: m, enabled: true, queues: map[string]*queue{}, active: map[string]*queue{}}
+	m.waiting.queues["log"] = m.waiting.newQueue("log", collectionInfo{exists: true, capped: true})
+	doc := bson.D{{Key: "_id", Value: 1}}
+	model := mongo.NewReplaceOneModel().SetFilter(doc).SetReplacement(doc).SetUpsert(true)
+	_, err := m.waiting.write(t.Context(), target{db.Name(), "log"}, []write{{model: model}})
+	noError(t, err)
+	noError(t, m.waiting.discard(t.Context(), "log"))
+	if reason := m.SingleTaskReason(); reason != spread.CappedCollection {
+		t.Errorf("the reason is %q", reason)
 	}
 }

@@ -23,14 +23,16 @@ func (m *mirror) ConfirmTarget(ctx context.Context, now bool) error {
 	if err := m.follower.ConfirmTarget(ctx, now); err != nil {
 		return err
 	}
-	// A sink spreads only with finished designs.
+	// Spread tasks skip the designs (indexes, views and options): the single task has finished them
+	// before the sink could spread.
 	if err := m.waiting.check(ctx, now); err != nil || !m.designer.enabled || isSpread(m.tc) {
 		return err
 	}
 	return m.designer.check(ctx, now)
 }
 
-// marker keeps the mark of one task among the layouts, whose _id is text.
+// marker stores one task's mark, which reveals a restore of the target, in the catalog collection.
+// Its _id is a document, so it cannot collide with a layout, whose _id is a collection's name.
 type marker struct {
 	catalog *mongo.Collection
 	filter  bson.D

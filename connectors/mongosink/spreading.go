@@ -16,8 +16,9 @@ import (
 // SpreadsSources lets a pipeline give its sources to several tasks.
 func (*task) SpreadsSources() {}
 
-// SingleTaskReason keeps a sharded cluster from spreading. Each shard has its own numbers of a session,
-// and takeOverSources would reach only one.
+// SingleTaskReason keeps the single task if the target is a sharded MongoDB cluster. Each of its
+// shards tracks a session's write numbers separately. takeOverSources writes to only one shard, so
+// the other shards would still accept the late writes of former tasks.
 func (t *task) SingleTaskReason() spread.Reason {
 	if t.isSharded {
 		return spread.ShardedCluster
@@ -27,6 +28,9 @@ func (t *task) SingleTaskReason() spread.Reason {
 
 // SingleTaskReason adds the work that only a single task continues.
 func (m *mirror) SingleTaskReason() spread.Reason {
+	if m.waiting.hasWrittenCapped {
+		return spread.CappedCollection
+	}
 	for _, q := range m.waiting.active {
 		if q.used {
 			return spread.WaitingRows
@@ -39,8 +43,9 @@ func (m *mirror) SingleTaskReason() spread.Reason {
 }
 
 // spreadTasksMax returns the largest number of tasks that a pipeline gives the sink, or else 1.
+// stream.parallel=false counts too, because the sink may have been spread before that edit.
 func spreadTasksMax(tc connectors.TaskContext) int {
-	if tc.Config[contract.PipelineKey] == "" || tc.Config[connectors.StreamParallelKey] != "true" {
+	if tc.Config[contract.PipelineKey] == "" || tc.Config[connectors.StreamParallelKey] == "" {
 		return 1
 	}
 	return min(strings.Count(tc.Config["topics"], ",")+1, spread.TasksMax)
@@ -48,8 +53,8 @@ func spreadTasksMax(tc connectors.TaskContext) int {
 
 func isSpread(tc connectors.TaskContext) bool { return tc.Tasks > 1 && spreadTasksMax(tc) > 1 }
 
-// sessionOf names a task's session. No spread task has that of the single task, so that each of them
-// can end it without disturbing another.
+// sessionOf returns the name of a task's session. Every spread task fences the single task's session
+// "0" when it opens. So spread task 0 needs another name, or its siblings would fence it too.
 func sessionOf(tc connectors.TaskContext) string {
 	if isSpread(tc) {
 		return spreadSession(tc.Task)
@@ -82,18 +87,14 @@ func (t *task) takeOverSources(ctx context.Context) error {
 	return nil
 }
 
-// fenceSession raises the number of another session, with a delete that matches nothing.
+// fenceSession makes the server reject the late writes of another task's session.
 func (t *task) fenceSession(ctx context.Context, name string) error {
 	f, err := newFence(t.client, t.tc, name)
 	if err != nil {
 		return err
 	}
 	defer f.session.EndSession(ctx)
-	catalog := t.client.Database(t.v.String(keyDatabase)).Collection(catalogName)
-	if err := f.write(ctx, func(ctx context.Context) error {
-		_, err := catalog.DeleteOne(ctx, operation("_id", "fence", name))
-		return err
-	}); err != nil {
+	if err := t.claimSession(ctx, f); err != nil {
 		return fmt.Errorf("cannot take over from the sink's former tasks: %w", explain(err))
 	}
 	return nil

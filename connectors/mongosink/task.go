@@ -79,6 +79,12 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	if t.fence, err = newFence(t.client, tc, sessionOf(tc)); err != nil {
 		return err
 	}
+	if tc.Connector == "" { // a plan or a comparison only reads
+		return nil
+	}
+	if err := t.claimOwnSession(ctx); err != nil {
+		return err
+	}
 	return t.takeOverSources(ctx)
 }
 

@@ -38,7 +38,10 @@ type waiting struct {
 	queues, active map[string]*queue
 	// listed means that the task has looked for the side collections of its predecessor.
 	listed bool
-	shown  []connectors.Finding
+	// hasWrittenCapped means that the task has written to a capped collection. Each such write needs
+	// the single task, also after the collection's empty queue has been discarded.
+	hasWrittenCapped bool
+	shown            []connectors.Finding
 }
 
 func (w *waiting) queueOf(ctx context.Context, name string) (*queue, error) {
@@ -98,6 +101,7 @@ func (w *waiting) write(ctx context.Context, to target, writes []write) (guilty 
 		}
 	}
 	w.active[to.coll] = q
+	w.hasWrittenCapped = w.hasWrittenCapped || q.capped
 	if err := w.withLock(ctx, q, func(ctx context.Context) (err error) {
 		guilty, err = q.add(ctx, writes)
 		return err
