@@ -15,6 +15,7 @@ import (
 
 	"github.com/wneessen/go-mail"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/webclient"
 )
@@ -28,6 +29,8 @@ type mailer struct {
 	html               bool
 	secure             *tls.Config
 	connectIn, answers time.Duration
+	// showUnknown replaces the findings on recipients that the server refuses.
+	showUnknown func(...connectors.Finding)
 }
 
 func newMail(v configdef.Values) (*mailer, error) {
@@ -39,6 +42,7 @@ func newMail(v configdef.Values) (*mailer, error) {
 		host: v.String(SMTPHost), port: int(v.Int(SMTPPort)), security: v.String(SMTPSecurity), user: v.String(webclient.User), password: v.String(webclient.Password),
 		from: v.String(MailFrom), to: v.String(MailTo), cc: v.String(MailCc), html: v.String(Format) == "html", secure: secure,
 		connectIn: v.Duration(webclient.ConnectTimeout), answers: v.Duration(webclient.RequestTimeout),
+		showUnknown: func(...connectors.Finding) {},
 	}
 	if m.port == 0 {
 		m.port = map[string]int{"starttls": 587, "tls": 465, "none": 25}[m.security]
@@ -73,7 +77,7 @@ func (m *mailer) limits() []limit {
 	if quota.countsRecipients {
 		to, _ := netmail.ParseAddressList(m.to) // the spec has checked both
 		cc, _ := netmail.ParseAddressList(m.cc)
-		mails /= max(1, len(to)+len(cc))
+		mails /= max(1, len(to)) + len(cc)
 	}
 	limits := []limit{{max(1, mails), period}}
 	if quota.perMinute > 0 {
@@ -82,9 +86,9 @@ func (m *mailer) limits() []limit {
 	return limits
 }
 
-// dial logs in. What it returns is cut when ctx ends.
-func (m *mailer) dial(ctx context.Context) (c *mail.Client, hangUp func(), err error) {
-	hangUp = func() {}
+// newClient returns a client whose connection is cut when ctx ends. Its dial sets hangUp.
+func (m *mailer) newClient(ctx context.Context) (c *mail.Client, hangUp *func(), err error) {
+	hangUp = new(func() {})
 	options := []mail.Option{
 		mail.WithPort(m.port), mail.WithTimeout(m.answers), mail.WithTLSConfig(m.secure), mail.WithoutNoop(), mail.WithoutRset(),
 		mail.WithDialContextFunc(func(dialing context.Context, network, addr string) (net.Conn, error) {
@@ -94,7 +98,7 @@ func (m *mailer) dial(ctx context.Context) (c *mail.Client, hangUp func(), err e
 				return nil, err
 			}
 			undo := context.AfterFunc(ctx, func() { _ = conn.Close() }) // dialing ends with the login
-			hangUp = func() { undo(); _ = conn.Close() }
+			*hangUp = func() { undo(); _ = conn.Close() }
 			if m.security != "tls" {
 				return conn, nil
 			}
@@ -114,13 +118,22 @@ func (m *mailer) dial(ctx context.Context) (c *mail.Client, hangUp func(), err e
 		options = append(options, mail.WithSMTPAuth(mail.SMTPAuthAutoDiscover), mail.WithUsername(m.user), mail.WithPassword(m.password))
 	}
 	if c, err = mail.NewClient(m.host, options...); err != nil {
-		return nil, hangUp, &failure{err: err}
-	}
-	if err := c.DialWithContext(ctx); err != nil {
-		hangUp()
-		return nil, func() {}, m.explain(err, true)
+		return nil, nil, &failure{err: err}
 	}
 	return c, hangUp, nil
+}
+
+// dial logs in.
+func (m *mailer) dial(ctx context.Context) (*mail.Client, func(), error) {
+	c, hangUp, err := m.newClient(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := c.DialWithContext(ctx); err != nil {
+		(*hangUp)()
+		return nil, nil, m.explain(err, true)
+	}
+	return c, *hangUp, nil
 }
 
 // check logs in and out.
@@ -134,11 +147,11 @@ func (m *mailer) check(ctx context.Context) error {
 	return nil
 }
 
-func (m *mailer) send(ctx context.Context, n *notice) error {
+func (m *mailer) sendTo(ctx context.Context, n *notice, r recipients) error {
 	msg := mail.NewMsg()
-	err := errors.Join(msg.From(m.from), msg.ToFromString(m.to))
-	if m.cc != "" {
-		err = errors.Join(err, msg.CcFromString(m.cc))
+	err := errors.Join(msg.From(m.from), msg.To(addressTexts(r.to)...))
+	if len(r.cc) > 0 {
+		err = errors.Join(err, msg.Cc(addressTexts(r.cc)...))
 	}
 	if err != nil {
 		return &failure{err: err}

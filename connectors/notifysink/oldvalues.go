@@ -63,8 +63,8 @@ func (x *expressions) describe(v configdef.Values) (list []connectors.Template) 
 			Context: u.Uses("context"), ContextMembers: u.ContextMembers,
 		})
 	}
-	names := []string{"subject", "text", QuietKey, Body}
-	for i, t := range []*mapping.Template{x.title, x.text, x.key, x.body} {
+	names := []string{"subject", "text", QuietKey, Body, "to"}
+	for i, t := range []*mapping.Template{x.title, x.text, x.key, x.body, x.to} {
 		if t != nil {
 			add(names[i], t.Usage())
 		}

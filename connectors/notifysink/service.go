@@ -27,6 +27,7 @@ type notice struct {
 	id          string // the same whenever the same events are told of
 	title, text string
 	body        string // webhook.body
+	to          string // the result of a template in mail.to
 }
 
 // sender hands a notice over. Its errors are failures.

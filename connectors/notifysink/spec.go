@@ -82,7 +82,12 @@ var spec = configdef.New(
 		Doc: "Encryption of the connection. starttls: required after the greeting. tls: from the start. none: no encryption, which also forbids a login.",
 	},
 	configdef.Key{Name: MailFrom, Type: configdef.String, Default: "", Check: addresses, Importance: configdef.High, Group: groupMail, Example: "Millrace <alerts@example.com>", Doc: "Sender of the mail."},
-	configdef.Key{Name: MailTo, Type: configdef.String, Default: "", Check: addresses, Importance: configdef.High, Group: groupMail, Example: "ops@example.com, dba@example.com", Doc: "Recipients of the mail, separated by commas."},
+	configdef.Key{
+		Name: MailTo, Type: configdef.String, Default: "", Check: addressesOrTemplate, Importance: configdef.High,
+		Group: groupMail, Example: "ops@example.com, dba@example.com",
+		Doc: "Recipients of the mail, separated by commas. Or a template such as {{row.email}}, whose result must be one " +
+			"plain address.",
+	},
 	configdef.Key{Name: MailCc, Type: configdef.String, Default: "", Check: addresses, Importance: configdef.Low, Group: groupMail, Doc: "Recipients of a copy, separated by commas."},
 
 	configdef.Key{
@@ -155,6 +160,13 @@ func checkURL(text string) error {
 		return nil
 	}
 	return errors.New("the URL does not have the form https://host/path")
+}
+
+func addressesOrTemplate(text string) error {
+	if isAddressTemplate(text) { // compile checks it
+		return nil
+	}
+	return addresses(text)
 }
 
 func addresses(text string) error {

@@ -64,7 +64,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 		return configdef.AsError(problems)
 	}
 	t.oldValues = newOldValueCheck(tc, t.expressions.describe(v))
-	if namesOne(t.body) {
+	if namesOne(t.body) || t.to != nil {
 		t.digest = digestNever
 	}
 	var err error
@@ -76,6 +76,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 		if err != nil {
 			return err
 		}
+		m.showUnknown = func(found ...connectors.Finding) { tc.SetFindings("recipients", found...) }
 		t.sender, t.limits = m, m.limits()
 	} else {
 		w := newWeb(v, t.client)

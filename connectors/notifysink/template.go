@@ -25,7 +25,8 @@ const (
 type expressions struct {
 	condition              *mapping.Condition
 	title, text, key, body *mapping.Template
-	between                string // the texts of two events
+	to                     *mapping.Template // nil unless mail.to is a template
+	between                string            // the texts of two events
 }
 
 // compile reads the expressions, and finds all that is wrong with them.
@@ -59,6 +60,12 @@ func compile(v configdef.Values) (x expressions, problems []configdef.Problem) {
 	x.title = template(Title, names(eventVars, messageVars), inTitle)
 	x.text = template(Template, names(eventVars, messageVars), inText)
 	x.key = template(QuietKey, names(eventVars), mapping.Plain)
+	if isAddressTemplate(v.String(MailTo)) {
+		x.to = template(MailTo, names(eventVars), mapping.Plain)
+	}
+	if x.to != nil && v.String(Digest) == digestAlways {
+		bad(Digest, fmt.Errorf("%s takes the recipient from an event, so each event needs its own mail", MailTo))
+	}
 	if v.String(Channel) == "webhook" {
 		x.body = template(Body, names(eventVars, messageVars, bodyVars), encodingOf(v))
 	}
@@ -161,5 +168,6 @@ func (x *expressions) fill(ctx context.Context, m *message) (n notice, err error
 	} else {
 		m.Text = strings.TrimRight(render(Template, x.text, m), "\n")
 	}
-	return notice{title: m.Title, text: m.Text, body: render(Body, x.body, m)}, err
+	n = notice{title: m.Title, text: m.Text, body: render(Body, x.body, m), to: render(MailTo, x.to, m)}
+	return n, err
 }

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/mail"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -41,7 +42,8 @@ type Mail struct {
 	To                            []string
 }
 
-// Start starts a server that ends with the test. implicit: connections begin with TLS, instead of STARTTLS.
+// Start starts a server that ends with the test. It refuses the recipients that begin with "unknown".
+// implicit: connections begin with TLS, instead of STARTTLS.
 func Start(t testing.TB, implicit bool) *Server {
 	t.Helper()
 	dir := t.TempDir()
@@ -108,6 +110,9 @@ func (s *session) Mail(from string, _ *smtp.MailOptions) error {
 }
 
 func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
+	if strings.HasPrefix(to, "unknown") {
+		return &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "no such user"}
+	}
 	s.to = append(s.to, to)
 	return nil
 }
