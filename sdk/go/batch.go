@@ -83,7 +83,7 @@ func (a *applyStream) startChanges(ctx context.Context, b *transformv1.ChangeBat
 	}
 	var blocked sync.Map // the groups that wait for a retry
 	var anyBlocked atomic.Bool
-	j.handle = func(ctx context.Context, _ *lane, i int) (*transformv1.ChangeResult, bool) {
+	j.handle = func(ctx context.Context, l *lane, i int) (*transformv1.ChangeResult, bool) {
 		if anyBlocked.Load() {
 			if _, waits := blocked.Load(key(i)); waits {
 				return unstartedChange, false
@@ -94,6 +94,7 @@ func (a *applyStream) startChanges(ctx context.Context, b *transformv1.ChangeBat
 			result = &transformv1.ChangeResult{Action: transformv1.Action_ACTION_FAIL, Reason: valid(err.Error())}
 			result.Retriable, result.RetryAfterMs = retryOf(err)
 		}
+		result = withReports(result, l.reports)
 		if result.Retriable {
 			blocked.Store(key(i), true)
 			anyBlocked.Store(true)

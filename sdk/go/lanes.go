@@ -30,6 +30,8 @@ type lane struct {
 	// abandon reports the running item as late, and ends the lane's share of its batch.
 	abandon func()
 	was     original
+	// reports is also in ctx.
+	reports *Reports
 	// work has the next run of its goroutine. A new goroutine for each call would have to grow its
 	// stack.
 	work chan func(*lane)
@@ -89,7 +91,7 @@ func (p *lanes) acquire(ctx context.Context) *lane {
 	}
 	l := &lane{work: make(chan func(*lane))}
 	go l.serve(p.ended)
-	l.ctx, l.cancel = p.newContext()
+	p.giveContext(l)
 	p.all = append(p.all, l)
 	return l
 }
@@ -98,7 +100,14 @@ func (p *lanes) acquire(ctx context.Context) *lane {
 func (p *lanes) renew(l *lane) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l.ctx, l.cancel = p.newContext()
+	p.giveContext(l)
+}
+
+// giveContext needs mu.
+func (p *lanes) giveContext(l *lane) {
+	ctx, cancel := p.newContext()
+	l.ctx, l.reports = CollectReports(ctx)
+	l.cancel = cancel
 }
 
 func (p *lanes) release(l *lane, abandoned bool) {

@@ -98,7 +98,7 @@ func packResults(r *transformv1.ChangeBatchResult, changes []*transformv1.Change
 }
 
 func changesOnlyColumns(r *transformv1.ChangeResult, in *transformv1.Change) bool {
-	if len(r.Changes) != 1 || r.State != nil {
+	if len(r.Changes) != 1 || r.State != nil || len(r.Reports) > 0 {
 		return false
 	}
 	out := r.Changes[0]

@@ -46,9 +46,9 @@ func (a *applyStream) startTransactions(ctx context.Context, b *transformv1.Chan
 		lanes: a.lanes, groups: groupByKey(n, a.server.Function.Concurrency, func(i int) int { return i }),
 		results: out.Results, late: lateChange, unstarted: unstartedChange,
 	}
-	j.handle = func(ctx context.Context, _ *lane, i int) (*transformv1.ChangeResult, bool) {
-		result := a.server.handleTransaction(ctx, b.Transactions[i], changes[i])
-		return result, result != handledTransaction
+	j.handle = func(ctx context.Context, l *lane, i int) (*transformv1.ChangeResult, bool) {
+		result := withReports(a.server.handleTransaction(ctx, b.Transactions[i], changes[i]), l.reports)
+		return result, result.Action == transformv1.Action_ACTION_FAIL
 	}
 	j.done = func(handlerTime time.Duration) {
 		out.HandlerTimeNs, out.Stuck = int64(handlerTime), a.lanes.stuck.Load()

@@ -2136,8 +2136,10 @@ type ChangeResult struct {
 	// With FAIL: the stack trace, if there is one.
 	Trace string `protobuf:"bytes,6,opt,name=trace,proto3" json:"trace,omitempty"`
 	// These two are as in Result.
-	RetryAfterMs  int64 `protobuf:"varint,7,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
-	Late          bool  `protobuf:"varint,8,opt,name=late,proto3" json:"late,omitempty"`
+	RetryAfterMs int64 `protobuf:"varint,7,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
+	Late         bool  `protobuf:"varint,8,opt,name=late,proto3" json:"late,omitempty"`
+	// Rows for the pipeline's reports. The worker reads only their field row, and ignores them with FAIL.
+	Reports       []*Change `protobuf:"bytes,9,rep,name=reports,proto3" json:"reports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2226,6 +2228,13 @@ func (x *ChangeResult) GetLate() bool {
 		return x.Late
 	}
 	return false
+}
+
+func (x *ChangeResult) GetReports() []*Change {
+	if x != nil {
+		return x.Reports
+	}
+	return nil
 }
 
 type StateUpdate struct {
@@ -2442,7 +2451,7 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\fEditedColumn\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x1b.millrace.transform.v1.TypeR\x04type\x12\x16\n" +
-	"\x06remove\x18\x03 \x01(\bR\x06remove\"\xbe\x02\n" +
+	"\x06remove\x18\x03 \x01(\bR\x06remove\"\xf7\x02\n" +
 	"\fChangeResult\x125\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x1d.millrace.transform.v1.ActionR\x06action\x127\n" +
 	"\achanges\x18\x02 \x03(\v2\x1d.millrace.transform.v1.ChangeR\achanges\x12\x16\n" +
@@ -2451,7 +2460,8 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x05state\x18\x05 \x01(\v2\".millrace.transform.v1.StateUpdateR\x05state\x12\x14\n" +
 	"\x05trace\x18\x06 \x01(\tR\x05trace\x12$\n" +
 	"\x0eretry_after_ms\x18\a \x01(\x03R\fretryAfterMs\x12\x12\n" +
-	"\x04late\x18\b \x01(\bR\x04late\":\n" +
+	"\x04late\x18\b \x01(\bR\x04late\x127\n" +
+	"\areports\x18\t \x03(\v2\x1d.millrace.transform.v1.ChangeR\areports\":\n" +
 	"\vStateUpdate\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\x03R\x05ttlMs*g\n" +
@@ -2557,15 +2567,16 @@ var file_transform_v1_transform_proto_depIdxs = []int32{
 	0,  // 28: millrace.transform.v1.ChangeResult.action:type_name -> millrace.transform.v1.Action
 	20, // 29: millrace.transform.v1.ChangeResult.changes:type_name -> millrace.transform.v1.Change
 	26, // 30: millrace.transform.v1.ChangeResult.state:type_name -> millrace.transform.v1.StateUpdate
-	2,  // 31: millrace.transform.v1.Transform.Describe:input_type -> millrace.transform.v1.DescribeRequest
-	6,  // 32: millrace.transform.v1.Transform.Apply:input_type -> millrace.transform.v1.ApplyRequest
-	3,  // 33: millrace.transform.v1.Transform.Describe:output_type -> millrace.transform.v1.DescribeResponse
-	9,  // 34: millrace.transform.v1.Transform.Apply:output_type -> millrace.transform.v1.ApplyResponse
-	33, // [33:35] is the sub-list for method output_type
-	31, // [31:33] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	20, // 31: millrace.transform.v1.ChangeResult.reports:type_name -> millrace.transform.v1.Change
+	2,  // 32: millrace.transform.v1.Transform.Describe:input_type -> millrace.transform.v1.DescribeRequest
+	6,  // 33: millrace.transform.v1.Transform.Apply:input_type -> millrace.transform.v1.ApplyRequest
+	3,  // 34: millrace.transform.v1.Transform.Describe:output_type -> millrace.transform.v1.DescribeResponse
+	9,  // 35: millrace.transform.v1.Transform.Apply:output_type -> millrace.transform.v1.ApplyResponse
+	34, // [34:36] is the sub-list for method output_type
+	32, // [32:34] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_transform_v1_transform_proto_init() }

@@ -1,7 +1,7 @@
 import { type Config, configurable, type Definition, failure, type Settings, withDefaultCall } from "./function.js";
 import type { Call, Job } from "./lanes.js";
-import { Action, type Change, type ChangeBatch, type ChangeResult } from "./proto/transform/v1/transform.js";
-import { readContext, readValues, RowChange, State, writeValues } from "./row-change.js";
+import { Action, Change, type ChangeBatch, type ChangeResult } from "./proto/transform/v1/transform.js";
+import { readContext, readValues, RowChange, State, type Values, writeValues } from "./row-change.js";
 
 /** The result for a change: null drops it. */
 export type ChangeOutcome = RowChange | readonly RowChange[] | null;
@@ -41,6 +41,7 @@ export const SKIPPED: ChangeResult = {
   trace: "",
   retryAfterMs: 0n,
   late: false,
+  reports: [],
 };
 
 /** Returns the job of a batch. An error fails only its change, and leaves the state as it was. */
@@ -56,12 +57,14 @@ export function changeJob<S extends Settings>(
     }
     try {
       const state = f.state ? new State(states[c.group]) : undefined;
-      const made = outputs(await f.handle(input(c, state), config, call), c);
+      const change = input(c, state);
+      const made = outputs(await f.handle(change, config, call), c);
+      const reports = encodeReports(change.reports);
       if (state?.update) {
         states[c.group] = state.update.value;
       }
       const action = made.length > 0 ? Action.ACTION_REPLACE : Action.ACTION_DROP;
-      return { ...SKIPPED, action, changes: made, state: state?.update };
+      return { ...SKIPPED, action, changes: made, state: state?.update, reports };
     } catch (e) {
       const failed = failure(e, c.sample); // a handler may well reject invented values
       if (failed.retriable) {
@@ -71,6 +74,11 @@ export function changeJob<S extends Settings>(
     }
   };
   return { items: changes, key: (c) => c.group, handle, unstarted: SKIPPED };
+}
+
+/** Returns the rows of a handler's reports for its result. */
+export function encodeReports(rows: readonly Values[]): Change[] {
+  return rows.map((row) => ({ ...Change.decode(new Uint8Array()), row: writeValues(row, []) }));
 }
 
 export function input(c: Change, state: State | undefined): RowChange {

@@ -1,8 +1,8 @@
 import { type Config, configurable, type Definition, failure, type Settings, withDefaultCall } from "./function.js";
 import type { Call, Job } from "./lanes.js";
-import { input, SKIPPED } from "./on-change.js";
+import { encodeReports, input, SKIPPED } from "./on-change.js";
 import { Action, type ChangeBatch, type ChangeResult } from "./proto/transform/v1/transform.js";
-import { type Context, NO_CONTEXT, readContext, type RowChange } from "./row-change.js";
+import { type Context, NO_CONTEXT, readContext, type RowChange, type Values } from "./row-change.js";
 
 /** All changes of one transaction at the source that the target selects. */
 export class Transaction {
@@ -13,9 +13,20 @@ export class Transaction {
   readonly context: Context = NO_CONTEXT;
   /** They are in the source's order. There is at least one. */
   readonly changes: readonly RowChange[] = [];
+  readonly #reports: Values[] = [];
 
   constructor(fields: Partial<Transaction>) {
     Object.assign(this, fields);
+  }
+
+  /** The rows that the handler has reported, with the transaction or with one of its changes. */
+  get reports(): readonly Values[] {
+    return [...this.#reports, ...this.changes.flatMap((change) => change.reports)];
+  }
+
+  /** Adds a row to the pipeline's reports, such as a broken rule. It counts only if the handler succeeds. */
+  report(row: Values): void {
+    this.#reports.push({ ...row });
   }
 }
 
@@ -52,8 +63,9 @@ export function transactionJob<S extends Settings>(
     try {
       const changes = batch.changes.slice(bounds[i], bounds[i + 1]).map((c) => input(c, undefined));
       const commitTime = commitTimeMs === 0n ? null : new Date(Number(commitTimeMs));
-      await f.handle(new Transaction({ id, commitTime, context: readContext(context), changes }), config, call);
-      return { ...SKIPPED, action: Action.ACTION_DROP };
+      const transaction = new Transaction({ id, commitTime, context: readContext(context), changes });
+      await f.handle(transaction, config, call);
+      return { ...SKIPPED, action: Action.ACTION_DROP, reports: encodeReports(transaction.reports) };
     } catch (e) {
       return { ...SKIPPED, ...failure(e), action: Action.ACTION_FAIL };
     }

@@ -38,9 +38,9 @@ export function unpack(packed: PackedChanges, shapes: Change[]): Change[] {
 type Edit = EditedColumn & { value: Buffer };
 
 /** Returns the edits that turn a change into its result, or null if more than columns' values differ. */
-function editsOf({ changes, state }: ChangeResult, given: Change): Edit[] | null {
+function editsOf({ changes, state, reports }: ChangeResult, given: Change): Edit[] | null {
   const out = changes[0];
-  if (out === undefined || changes.length > 1 || state !== undefined || out.topic !== "") {
+  if (out === undefined || changes.length > 1 || state !== undefined || reports.length > 0 || out.topic !== "") {
     return null;
   }
   if (out.op !== given.op || out.table !== given.table || out.key.join("\0") !== given.key.join("\0")) {

@@ -116,6 +116,7 @@ export class RowChange {
   /** It is empty if the transaction has none. */
   readonly context: Context = NO_CONTEXT;
   readonly #state: State | undefined;
+  #reports: Values[] | undefined;
 
   constructor({ state, ...fields }: Partial<RowChange>) {
     Object.assign(this, fields);
@@ -128,6 +129,16 @@ export class RowChange {
       throw new TypeError("the function has no state: declare it with onChange({ state: true, … })");
     }
     return this.#state;
+  }
+
+  /** The rows that the handler has reported with this change. */
+  get reports(): readonly Values[] {
+    return this.#reports ?? [];
+  }
+
+  /** Adds a row to the pipeline's reports, such as a broken rule. It counts only if the handler succeeds. */
+  report(row: Values): void {
+    (this.#reports ??= []).push({ ...row });
   }
 
   /** Sets a column, unless it is NULL or missing. `value` can be a function of the present value. */

@@ -97,6 +97,16 @@ class RowChange:
     context: dict[str, Any] = dataclasses.field(default_factory=dict)
     """The JSON object that the application has attached to the transaction. It is empty if there is none."""
 
+    def report(self, row: dict[str, Any]) -> None:
+        """Adds a row to the pipeline's reports, such as a broken rule. It counts only if the handler succeeds."""
+        self.reports.append(dict(row))
+
+    @property
+    def reports(self) -> list[dict[str, Any]]:
+        """The rows that the handler has reported with this change."""
+        rows: list[dict[str, Any]] = self.__dict__.setdefault("_reports", [])
+        return rows
+
     @property
     def snapshot(self) -> bool:
         """Whether the row comes from a load or a reload, or is a sample. It should then cause no side effects."""

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from ._batch import Batch, Edit, Input, Shape
 from ._calls import settle
-from ._change import RowChange, State
+from ._change import RowChange, State, write_value
 from ._lanes import Job
 from ._proto import transform_pb2 as pb
 from ._server import ConfigKey, Function, _failed, _serve_if_main
@@ -39,7 +39,8 @@ class ChangeFunction(Function):
                 if out is not change:
                     out = await settle(out)
                 update = change.state._update if states else None
-                result = _result(given, None if discard else out, update)
+                reports = change.__dict__.get("_reports")
+                result = _result(given, None if discard else out, update, reports)
             except Exception as e:  # noqa: BLE001 - any error of the handler fails only its change
                 failed = failure(e, given)
                 if failed.retriable:
@@ -64,8 +65,22 @@ def failure(e: Exception, given: Input) -> pb.ChangeResult:
     )
 
 
-def _result(given: Input, out: Any, update: pb.StateUpdate | None) -> pb.ChangeResult | list[Edit]:
-    if isinstance(out, RowChange) and update is None:
+def encode_reports(rows: Iterable[dict[str, Any]]) -> list[pb.Change]:
+    """Returns the rows of a handler's reports for its result."""
+    reports = []
+    for row in rows:
+        report = pb.Change()
+        for name, value in row.items():
+            kind, raw = write_value(name, value)
+            report.row.add(name=name, type=kind, value=raw)
+        reports.append(report)
+    return reports
+
+
+def _result(
+    given: Input, out: Any, update: pb.StateUpdate | None, reports: list[dict[str, Any]] | None
+) -> pb.ChangeResult | list[Edit]:
+    if isinstance(out, RowChange) and update is None and not reports:
         edits = given.edits(out)
         if edits is not None:
             return edits
@@ -76,7 +91,8 @@ def _result(given: Input, out: Any, update: pb.StateUpdate | None) -> pb.ChangeR
         if not isinstance(x, RowChange):
             raise TypeError(f"the handler returned a {type(x).__name__} instead of a change")
     changes = [given.whole(x) for x in made]
-    return pb.ChangeResult(action=pb.ACTION_REPLACE if changes else pb.ACTION_DROP, changes=changes, state=update)
+    action = pb.ACTION_REPLACE if changes else pb.ACTION_DROP
+    return pb.ChangeResult(action=action, changes=changes, state=update, reports=encode_reports(reports or ()))
 
 
 def on_change(

@@ -11,7 +11,7 @@ from typing import Any
 from ._batch import Batch, Shape
 from ._calls import settle
 from ._change import RowChange, read_context, read_time
-from ._change_server import failure
+from ._change_server import encode_reports, failure
 from ._lanes import Job
 from ._proto import transform_pb2 as pb
 from ._server import ConfigKey, Function, _serve_if_main
@@ -28,6 +28,12 @@ class Transaction:
     commit_time: datetime | None = None
     context: dict[str, Any] = dataclasses.field(default_factory=dict)
     """The context of the last change that has one."""
+    reports: list[dict[str, Any]] = dataclasses.field(default_factory=list)
+    """The rows that the handler has reported."""
+
+    def report(self, row: dict[str, Any]) -> None:
+        """Adds a row to the pipeline's reports, such as a broken rule. It counts only if the handler succeeds."""
+        self.reports.append(dict(row))
 
 
 class _TransactionFunction(Function):
@@ -48,9 +54,10 @@ class _TransactionFunction(Function):
                 changes = [given.change() for given in own]
                 whole = Transaction(changes, t.id, read_time(t.commit_time_ms), read_context(t.context))
                 await settle(self._call(whole, config))
+                reports = encode_reports([*whole.reports, *(row for change in changes for row in change.reports)])
             except Exception as e:  # noqa: BLE001 - any error of the handler fails only its transaction
                 return failure(e, own[0])
-            return pb.ChangeResult(action=pb.ACTION_DROP)
+            return pb.ChangeResult(action=pb.ACTION_DROP, reports=reports)
 
         def respond(results: list[pb.ChangeResult]) -> pb.ApplyResponse:
             return pb.ApplyResponse(changes=pb.ChangeBatchResult(id=request.id, results=results))

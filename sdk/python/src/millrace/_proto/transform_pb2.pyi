@@ -378,7 +378,7 @@ class EditedColumn(_message.Message):
     def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Type, str]] = ..., remove: bool = ...) -> None: ...
 
 class ChangeResult(_message.Message):
-    __slots__ = ("action", "changes", "reason", "retriable", "state", "trace", "retry_after_ms", "late")
+    __slots__ = ("action", "changes", "reason", "retriable", "state", "trace", "retry_after_ms", "late", "reports")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
@@ -387,6 +387,7 @@ class ChangeResult(_message.Message):
     TRACE_FIELD_NUMBER: _ClassVar[int]
     RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
     LATE_FIELD_NUMBER: _ClassVar[int]
+    REPORTS_FIELD_NUMBER: _ClassVar[int]
     action: Action
     changes: _containers.RepeatedCompositeFieldContainer[Change]
     reason: str
@@ -395,7 +396,8 @@ class ChangeResult(_message.Message):
     trace: str
     retry_after_ms: int
     late: bool
-    def __init__(self, action: _Optional[_Union[Action, str]] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: bool = ..., state: _Optional[_Union[StateUpdate, _Mapping]] = ..., trace: _Optional[str] = ..., retry_after_ms: _Optional[int] = ..., late: bool = ...) -> None: ...
+    reports: _containers.RepeatedCompositeFieldContainer[Change]
+    def __init__(self, action: _Optional[_Union[Action, str]] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: bool = ..., state: _Optional[_Union[StateUpdate, _Mapping]] = ..., trace: _Optional[str] = ..., retry_after_ms: _Optional[int] = ..., late: bool = ..., reports: _Optional[_Iterable[_Union[Change, _Mapping]]] = ...) -> None: ...
 
 class StateUpdate(_message.Message):
     __slots__ = ("value", "ttl_ms")

@@ -390,6 +390,8 @@ export interface ChangeResult {
   /** These two are as in Result. */
   retryAfterMs: bigint;
   late: boolean;
+  /** Rows for the pipeline's reports. The worker reads only their field row, and ignores them with FAIL. */
+  reports: Change[];
 }
 
 export interface StateUpdate {
@@ -2768,6 +2770,7 @@ function createBaseChangeResult(): ChangeResult {
     trace: "",
     retryAfterMs: 0n,
     late: false,
+    reports: [],
   };
 }
 
@@ -2799,6 +2802,9 @@ export const ChangeResult: MessageFns<ChangeResult> = {
     }
     if (message.late !== false) {
       writer.uint32(64).bool(message.late);
+    }
+    for (const v of message.reports) {
+      Change.encode(v!, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -2878,6 +2884,14 @@ export const ChangeResult: MessageFns<ChangeResult> = {
             }
 
             message.late = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.reports.push(Change.decode(reader, reader.uint32()));
             continue;
           }
         }
