@@ -20,7 +20,11 @@ const (
 	Columns        = "function.columns"
 	Destination    = "function.destination"
 	EnumNames      = "function.enum.names"
+	ReportsTopic   = "function.reports.topic"
 )
+
+// ReportKey is the column that identifies a row in ReportsTopic.
+const ReportKey = "report_id"
 
 // The values of Event.
 const (
@@ -80,6 +84,11 @@ func stepKeys() []configdef.Key {
 			Name: EnumNames, Type: configdef.Boolean, Default: "false", Importance: configdef.Low, Group: "Function",
 			Doc: "Whether a function or mapping of whole Canal messages sees the names of ENUM and SET values, and not " +
 				"their numbers. The Canal messages that it returns get numbers again. Pipelines set this key for enums: names.",
+		},
+		{
+			Name: ReportsTopic, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Function",
+			Rows: configdef.RowsStay,
+			Doc:  "Existing topic for the rows that the function reports, as JSON. Pipelines set this key for their reports.",
 		},
 		{
 			Name: Runtime, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Function",

@@ -31,6 +31,9 @@ type PipelineSpec struct {
 	Enums string `json:"enums,omitempty" yaml:"enums,omitempty" enum:"names,numbers"`
 	// Targets are the systems that the pipeline writes to.
 	Targets []PipelineTarget `json:"targets" yaml:"targets"`
+	// Reports are the targets of the rows that the functions among Targets report. They get the table
+	// NAME_reports, through the pipeline NAME-reports.
+	Reports []PipelineTarget `json:"reports,omitempty" yaml:"reports,omitempty"`
 	// Verify sets the comparison and repair in the background.
 	Verify *VerifySettings `json:"verify,omitempty" yaml:"verify,omitempty"`
 	// Retention is how long Kafka keeps the records that all readers have passed, such as 24h, or off.

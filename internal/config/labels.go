@@ -11,3 +11,6 @@ const SpreadLabel = "feature.spread"
 
 // EnumsLabel is the same for the workers that give steps and audit logs the names of ENUM and SET values.
 const EnumsLabel = "feature.enums"
+
+// ReportsLabel is the same for the workers that store the reports of functions.
+const ReportsLabel = "feature.reports"

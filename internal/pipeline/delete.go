@@ -10,7 +10,13 @@ import (
 // Delete deletes a pipeline, but never its copies. With clean it also removes its slots,
 // publications and topics. It takes the place of an interrupted change.
 func (s *Service) Delete(ctx context.Context, name string, clean bool) (*api.DeletedPipeline, error) {
-	ctx = context.WithoutCancel(ctx)
+	if err := s.refuseCarrier(name); err != nil {
+		return nil, err
+	}
+	return s.delete(context.WithoutCancel(ctx), name, clean)
+}
+
+func (s *Service) delete(ctx context.Context, name string, clean bool) (*api.DeletedPipeline, error) {
 	unlock, err := s.lock(ctx, name)
 	if err != nil {
 		return nil, err
@@ -63,5 +69,6 @@ func (s *Service) finishDelete(ctx context.Context, p *Pipeline) (left []api.Lef
 	}
 	s.failedFinishes.Delete(name)
 	s.fleet.Remove(name)
-	return left, nil
+	s.carrierTokens.Delete(name)
+	return append(left, s.deleteCarrier(ctx, name, clean)...), nil
 }

@@ -29,7 +29,9 @@ func (s *Service) Plan(ctx context.Context, spec api.PipelineSpec) (*api.Pipelin
 	if err != nil {
 		return nil, err
 	}
-	return s.plan(ctx, c), nil
+	plan := s.plan(ctx, c)
+	s.planReports(ctx, c.next.Spec, plan)
+	return plan, nil
 }
 
 // Survey plans a new pipeline that has only a source so far.

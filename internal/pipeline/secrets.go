@@ -44,20 +44,27 @@ func rewriteSecrets(spec api.PipelineSpec, rewrite func(place, value, shown stri
 		}
 		return rewrite(name+" url", url, shown), rewriteConfig(name, class, given)
 	}
-	spec.Sources, spec.Targets = slices.Clone(spec.Sources), slices.Clone(spec.Targets)
+	spec.Sources = slices.Clone(spec.Sources)
 	spec.Steps = rewriteSteps("", spec.Steps)
 	for i := range spec.Sources {
 		s := &spec.Sources[i]
 		s.URL, s.Config = rewritePart(cmp.Or(s.Name, api.RoleSource), s.URL, s.Config, connectors.KindSource)
 	}
-	for i := range spec.Targets {
-		t := &spec.Targets[i]
-		if t.Steps = rewriteSteps(nameOf(*t)+" ", t.Steps); t.URL == "" || strings.HasPrefix(t.URL, functionScheme+":") {
-			t.Config = rewriteConfig(nameOf(*t)+" "+t.Class+t.Function, cmp.Or(t.Class, stepClass()), t.Config)
-		} else {
-			t.URL, t.Config = rewritePart(nameOf(*t), t.URL, t.Config, connectors.KindSink)
+	rewriteTargets := func(prefix string, targets []api.PipelineTarget) []api.PipelineTarget {
+		targets = slices.Clone(targets)
+		for i := range targets {
+			t := &targets[i]
+			name := prefix + nameOf(*t)
+			t.Steps = rewriteSteps(name+" ", t.Steps)
+			if t.URL == "" || strings.HasPrefix(t.URL, functionScheme+":") {
+				t.Config = rewriteConfig(name+" "+t.Class+t.Function, cmp.Or(t.Class, stepClass()), t.Config)
+			} else {
+				t.URL, t.Config = rewritePart(name, t.URL, t.Config, connectors.KindSink)
+			}
 		}
+		return targets
 	}
+	spec.Targets, spec.Reports = rewriteTargets("", spec.Targets), rewriteTargets("reports ", spec.Reports)
 	return spec
 }
 

@@ -42,6 +42,8 @@ type Service struct {
 	fleet          supervisor.Fleet
 	// watchers has the *watcher of each pipeline with a supervisor.
 	watchers sync.Map
+	// carrierTokens has the latest carrierToken of each pipeline with reports.
+	carrierTokens sync.Map
 
 	mu        sync.Mutex               // guards: changing, lastToken
 	changing  map[string]chan struct{} // by pipeline; closed at the end of the change
@@ -107,6 +109,13 @@ func (s *Service) modify(ctx context.Context, name string, f func(p *Pipeline) e
 
 // Put creates or changes a pipeline, unless its plan has errors. With createOnly it refuses an existing name.
 func (s *Service) Put(ctx context.Context, spec api.PipelineSpec, createOnly bool) (*api.Pipeline, error) {
+	if err := s.refuseCarrier(spec.Name); err != nil {
+		return nil, err
+	}
+	return s.put(ctx, spec, createOnly)
+}
+
+func (s *Service) put(ctx context.Context, spec api.PipelineSpec, createOnly bool) (*api.Pipeline, error) {
 	unlock, err := s.lockSettled(ctx, spec.Name)
 	if err != nil {
 		return nil, err
@@ -119,9 +128,10 @@ func (s *Service) Put(ctx context.Context, spec api.PipelineSpec, createOnly boo
 	case createOnly && c.action != api.PlanCreate:
 		return nil, fault.New(fault.Conflict, "Pipeline %s already exists; to change it, use millrace apply", spec.Name)
 	case c.action == api.PlanUnchanged:
-		return c.old.Describe(), nil
+		return c.old.Describe(), s.putCarrier(ctx, c.old.Spec)
 	}
 	plan := s.plan(ctx, c)
+	s.planReports(ctx, c.next.Spec, plan)
 	if err := Refusal(plan); err != nil {
 		return nil, err
 	}
@@ -132,8 +142,14 @@ func (s *Service) Put(ctx context.Context, spec api.PipelineSpec, createOnly boo
 	if err := c.createSchemas(ctx); err != nil {
 		return nil, err
 	}
+	if err := s.putCarrier(ctx, c.next.Spec); err != nil {
+		return nil, err
+	}
 	out := c.next.Describe()
 	out.Leftovers, err = s.carryOut(ctx, c)
+	if err == nil && len(c.old.Spec.Reports) > 0 && len(spec.Reports) == 0 {
+		out.Leftovers = append(out.Leftovers, s.deleteCarrier(ctx, spec.Name, false)...)
+	}
 	return out, err
 }
 

@@ -96,7 +96,7 @@ func define(spec api.PipelineSpec) (*definition, error) {
 	}
 	if err := cmp.Or(
 		each("sources", spec.Sources, d.addSource), each("targets", spec.Targets, d.addTarget),
-		each("routes", spec.Routes, d.checkRoute), each("steps", spec.Steps, checkStep),
+		each("routes", spec.Routes, d.checkRoute), each("steps", spec.Steps, checkStep), checkReports(spec),
 	); err != nil {
 		return nil, err
 	}

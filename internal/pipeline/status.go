@@ -81,6 +81,7 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 	b.locked(func() { status.Notes = append(append(status.Notes, b.keptNotes...), b.replicaNotes...) })
 	b.showRecentChecks(status.Tables, p.recordSources())
 	showWarnings(status, o.rewriteWarnings(b.allWarnings()))
+	s.showReports(p, status)
 	status.Incidents, status.SavedRows = b.incidents(), s.savedBookOf(name).show(p)
 	for _, f := range s.heldBack(p) {
 		status.Notes = append(status.Notes, f.Message+" "+f.Fix)

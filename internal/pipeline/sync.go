@@ -52,7 +52,7 @@ func (s *Service) Sync(ctx context.Context, name string, token int64) (*api.Pipe
 			if signalErr != nil && !out.Done {
 				out.Obstacle = cmp.Or(out.Obstacle, signalErr.Error())
 			}
-			return out, nil
+			return out, s.syncReports(ctx, p, out)
 		}
 		// A repair can take hours, and each repeated token is a transaction in Kafka.
 		awaitsOnlyRepair := arrival.Pending == control.WrongCopies &&

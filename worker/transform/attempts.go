@@ -31,6 +31,8 @@ type reply struct {
 	handled     int
 	// stuck is true if a late handler still runs.
 	stuck bool
+	// reports has the messages for the rows that the handlers have reported.
+	reports []kafka.Message
 	// denied is true if a new process may be able to read a file at which a record has failed.
 	denied bool
 }

@@ -133,7 +133,19 @@ func (s *session) callChanges(ctx context.Context, records []kafka.Fetched, stat
 	if err != nil {
 		return reply{}, fmt.Errorf("cannot read the response of function %s: %w", s.name, err)
 	}
+	if err := s.opts.reports.write(ctx, s.name, got.reports); err != nil {
+		got.failReported(err)
+	}
 	return got, nil
+}
+
+// failReported makes all finished changes of a call run again, because their reports are not stored.
+func (got *reply) failReported(err error) {
+	for i := range got.outcomes {
+		if o := &got.outcomes[i]; o.Action != pipe.Fail {
+			fail(o, nil, err)
+		}
+	}
 }
 
 func (s *session) postChanges(records []kafka.Fetched, out []pipe.Outcome, state *keyed.View,
@@ -169,6 +181,7 @@ func (s *session) readChanges(c *changeCall, records []kafka.Fetched, r *transfo
 	if err := checkChangeResults(&c.batch, r); err != nil {
 		return err
 	}
+	got.reports = reportsOf(s.name, c.batch.Changes, r.Results)
 	got.handlerTime, got.stuck = time.Duration(r.HandlerTimeNs), r.Stuck
 	for i, result := range r.Results {
 		if result.Late {

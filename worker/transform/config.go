@@ -194,6 +194,7 @@ func optionsOf(v configdef.Values, d runner.Deps) (Options, error) {
 		Destination:   v.Bool(spec.Destination),
 		Transactions:  v.Bool(spec.Transactions),
 		Renames:       v.List(spec.Renames),
+		reports:       newReportWriter(v, d),
 		enums:         enumSpellingOf(v, d.Converters),
 		Connector:     d.Connector,
 		Task:          d.Task,

@@ -73,6 +73,7 @@ type Options struct {
 	Converters convert.Config
 	Output     string
 	enums      enumSpelling
+	reports    *reportWriter
 	// OldRows is the value of transform.old.rows.
 	OldRows string
 	// Event is the value of function.event.
@@ -158,6 +159,7 @@ func (f *Function) Close() error {
 	defer f.applying.Unlock()
 	f.release()
 	f.columns.close()
+	f.opts.reports.close()
 	if f.scratch != nil {
 		f.scratch.Close()
 	}

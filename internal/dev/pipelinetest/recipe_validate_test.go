@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/internal/dev/testkit"
@@ -15,7 +16,7 @@ const validatedTables = `CREATE TABLE orders (id int PRIMARY KEY, email varchar(
 	CREATE TABLE order_lines (id int PRIMARY KEY, order_id int, amount decimal(10,2));
 	CREATE TABLE visits (id int PRIMARY KEY)`
 
-// deployPythonText deploys a function with the setting url.
+// deployPythonText deploys a function with the setting url, unless that is empty.
 func (n node) deployPythonText(name, text, url string) {
 	n.t.Helper()
 	sdk, err := filepath.Abs("../../../sdk/python/src")
@@ -23,8 +24,11 @@ func (n node) deployPythonText(name, text, url string) {
 	file := filepath.Join(n.t.TempDir(), "main.py")
 	check(n.t, os.WriteFile(file, []byte(text), 0o600))
 	command := fmt.Sprintf("env PYTHONPATH=%s %s %s", sdk, testkit.PythonWith(n.t, "grpc"), file)
-	output(n.t, n.command("function", "deploy", name, "--command", command, "--config", "url="+url,
-		"--start-timeout", "2m"))
+	args := []string{"function", "deploy", name, "--command", command, "--start-timeout", "2m"}
+	if url != "" {
+		args = append(args, "--config", "url="+url)
+	}
+	output(n.t, n.command(args...))
 }
 
 // orderTransaction inserts an order with two lines, whose sum is 30.
@@ -38,19 +42,34 @@ func TestRecipeValidate(t *testing.T) {
 	eachRecipeEngine(t, func(t *testing.T, r *recipeRun) {
 		page, err := os.ReadFile("../../../docs/guides/validate.md")
 		check(t, err)
-		reports, url := httpInbox(t)
-		r.deployPythonText("check-totals", string(regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch(page)[1]), url)
+		chat, url := httpInbox(t)
+		checks := postgresDatabase(t, "")
+		r.deployPythonText("check-totals", string(regexp.MustCompile("(?s)```python\n(.*?)```").FindSubmatch(page)[1]), "")
 		r.write(validatedTables, "INSERT INTO orders VALUES (0, 'loaded@example.com', 1)")
-		r.applyGuide("validate.md", "validation")
+		r.applyGuide("validate.md", "validation", "postgres://loader:${env:CHECKS_PASSWORD}@postgres.example:5432/checks",
+			checks.url(), "slack://hooks.slack.com/services/PATH?", "slack+"+url+"?",
+			"{name: chat,", "{name: chat, config: {rate.limit.messages.per.minute: 0},")
 		var want []string
 		r.writeDisturbed(1000, func(id int) string {
 			if id%50 != 0 {
 				return orderTransaction(id, 30)
 			}
-			want = append(want, fmt.Sprintf("order %d of ***: total 31.00, lines 30.00", id))
+			want = append(want, fmt.Sprintf("Order %d: 31.00, lines 30.00", id))
 			return orderTransaction(id, 31) + fmt.Sprint("; UPDATE orders SET total = 30 WHERE id = ", id)
 		}, "    per:", "    when: op != 'delete'\n    per:")
 		r.wait(r.name)
-		requireTexts(t, "reports", slices.Compact(slices.Sorted(slices.Values(reports.all()))), want...)
+		slices.Sort(want)
+		requireTexts(t, "the table", checks.texts(t, `SELECT format('Order %s: %s, lines %s', order_id, total, amount)
+			COLLATE "C" FROM validation_reports WHERE email = '***' ORDER BY 1`), want...)
+		messages := regexp.MustCompile(`Order [^"\\]*`).FindAllString(strings.Join(chat.all(), ""), -1)
+		requireTexts(t, "the chat", slices.Compact(slices.Sorted(slices.Values(messages))), want...)
+
+		if out, err := r.command("pipeline", "delete", "validation-reports").CombinedOutput(); err == nil {
+			t.Errorf("the reports' pipeline was deleted alone: %s", out)
+		}
+		output(t, r.command("pipeline", "delete", r.name, "--clean"))
+		if list := string(output(t, r.command("pipeline", "list"))); strings.Contains(list, "validation") {
+			t.Errorf("after the deletion, the list is\n%s", list)
+		}
 	})
 }
