@@ -79,11 +79,12 @@ type Herder struct {
 	claims      claims
 	comparisons comparisons
 
-	history history
-	links   links
-	audited audited
-	letters letters
-	known   knownPlugins
+	history         history
+	functionHistory functionHistory
+	links           links
+	audited         audited
+	letters         letters
+	known           knownPlugins
 
 	pipelines    *pipeline.Service
 	fingerprints *fingerprints

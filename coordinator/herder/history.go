@@ -41,6 +41,7 @@ func (h *Herder) keepHistory(ctx context.Context) {
 			return
 		case now := <-tick.C:
 			h.sample(now)
+			h.sampleFunctions(now)
 		}
 	}
 }

@@ -47,6 +47,10 @@ func functionRoutes() []route {
 		{method: post, path: at + "/{function}/accept", handle: accept, in: api.AcceptDifferences{}, out: ok(api.Function{}), about: "Accept differences of the shadow in some fields."},
 		{method: get, path: at + "/{function}/logs", handle: functionLogs, about: "The latest log lines of a function's instances on all nodes.", out: ok(api.Logs{})},
 		{
+			method: get, path: at + "/{function}/history", handle: functionHistory, out: ok(api.FunctionHistory{}),
+			about: "A function's calls, errors and durations of the last hour, in steps of ten seconds.",
+		},
+		{
 			method: get, path: code, handle: codeInfo, about: "Whether the cluster has the code with this SHA-256.",
 			out: ok(api.CodeInfo{}),
 		},
@@ -206,4 +210,9 @@ func aboutFunction(text string) bool {
 	_, rest, _ := strings.Cut(text, `msg="`)
 	msg, _, _ := strings.Cut(rest, `"`)
 	return strings.Contains(msg, "function")
+}
+
+func functionHistory(s *Server, r *http.Request) (int, any, error) {
+	out, err := s.opts.Herder.FunctionHistory(seg(r, 3))
+	return http.StatusOK, out, err
 }
