@@ -3,7 +3,6 @@ package notifysink
 import (
 	"context"
 	"errors"
-	"fmt"
 	netmail "net/mail"
 	"net/textproto"
 	"slices"
@@ -23,7 +22,7 @@ func oneAddress(text string) (*netmail.Address, error) {
 	text = strings.TrimSpace(text)
 	a, err := netmail.ParseAddress(text)
 	if err != nil || a.Address != text {
-		return nil, &failure{content: true, err: fmt.Errorf("%s: the row's value is not one plain mail address", MailTo)}
+		return nil, &failure{content: true, err: errors.New("the recipient from the row is not one plain mail address")}
 	}
 	return a, nil
 }
@@ -77,7 +76,7 @@ func (m *mailer) send(ctx context.Context, n *notice) error {
 		return refusal
 	}
 	m.showUnknown(connectors.Finding{
-		Code: connectors.CodeInvalidConfig, Fix: fmt.Sprintf("Correct %s or %s.", MailTo, MailCc),
+		Code: connectors.CodeInvalidConfig, Fix: "Correct or remove these recipients.",
 		Message: "The mail server refuses " + strings.Join(unknown, ", ") + ". The other recipients get the mails.",
 	})
 	return m.sendTo(ctx, n, known)

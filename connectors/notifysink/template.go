@@ -64,7 +64,7 @@ func compile(v configdef.Values) (x expressions, problems []configdef.Problem) {
 		x.to = template(MailTo, names(eventVars), mapping.Plain)
 	}
 	if x.to != nil && v.String(Digest) == digestAlways {
-		bad(Digest, fmt.Errorf("%s takes the recipient from an event, so each event needs its own mail", MailTo))
+		bad(Digest, errors.New("the recipient comes from an event, so each event needs its own mail"))
 	}
 	if v.String(Channel) == "webhook" {
 		x.body = template(Body, names(eventVars, messageVars, bodyVars), encodingOf(v))
