@@ -39,13 +39,16 @@ func (u *unpacker) unpack(p *transformv1.PackedChanges, shapes []*transformv1.Ch
 		s, c := shapes[p.Shapes[i]], &u.changes[i]
 		c.Op, c.Schema, c.Table, c.Key, c.Changed = s.Op, s.Schema, s.Table, s.Key, s.Changed
 		c.Origin, c.Sample, c.Group, c.CommitTimeMs = s.Origin, s.Sample, p.Groups[i], p.CommitTimesMs[i]
-		c.Id, c.Context = string(next()), nil
+		c.Id, c.Context, c.Traceparent = string(next()), nil, ""
 		if id := next(); string(id) != transaction {
 			transaction = string(id)
 		}
 		c.Transaction = transaction
 		if len(p.ContextIndexes) > 0 {
 			c.Context = p.Contexts[p.ContextIndexes[i]]
+		}
+		if len(p.Traceparents) > 0 {
+			c.Traceparent = p.Traceparents[i]
 		}
 		c.Row, c.Before, out[i] = nextRow(s.Row), nextRow(s.Before), c
 	}

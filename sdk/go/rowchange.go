@@ -59,6 +59,8 @@ type RowChange struct {
 	// Context is the JSON object that the application has attached to the transaction, or nil. Its
 	// numbers are json.Number.
 	Context map[string]any
+	// Traceparent is the W3C trace context of this call. It is empty unless the change is traced.
+	Traceparent string
 }
 
 // Snapshot reports whether the row comes from a load or a reload, or is a sample. Nothing has
@@ -72,6 +74,7 @@ func changeOf(in *transformv1.Change, given []any) (RowChange, []any) {
 	c := RowChange{
 		ID: in.Id, Op: in.Op, Schema: in.Schema, Table: in.Table, Sample: in.Sample,
 		Origin: cmp.Or(in.Origin, OriginLog), Transaction: in.Transaction, Context: contextOf(in.Context),
+		Traceparent: in.Traceparent,
 	}
 	c.Before, _ = valuesOf(in.Before, given)
 	c.Row, given = valuesOf(in.Row, given)

@@ -19,6 +19,8 @@ type Transaction struct {
 	Context map[string]any
 	// Changes are in the source's order. There is at least one.
 	Changes []RowChange
+	// Traceparent is that of the first sampled change, or empty.
+	Traceparent string
 }
 
 func contextOf(text []byte) map[string]any {
@@ -66,6 +68,7 @@ func (s *Server) handleTransaction(ctx context.Context, in *transformv1.Transact
 		}
 	}()
 	t := Transaction{ID: in.Id, Context: contextOf(in.Context), Changes: make([]RowChange, len(changes))}
+	t.Traceparent = in.Traceparent
 	if in.CommitTimeMs != 0 {
 		t.CommitTime = time.UnixMilli(in.CommitTimeMs).UTC()
 	}

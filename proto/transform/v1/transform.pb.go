@@ -1473,7 +1473,9 @@ type Transaction struct {
 	CommitTimeMs int64  `protobuf:"varint,2,opt,name=commit_time_ms,json=commitTimeMs,proto3" json:"commit_time_ms,omitempty"`
 	Context      []byte `protobuf:"bytes,3,opt,name=context,proto3" json:"context,omitempty"`
 	// The number of its changes, at least 1.
-	Changes       uint32 `protobuf:"varint,4,opt,name=changes,proto3" json:"changes,omitempty"`
+	Changes uint32 `protobuf:"varint,4,opt,name=changes,proto3" json:"changes,omitempty"`
+	// The traceparent of its first sampled change, or empty.
+	Traceparent   string `protobuf:"bytes,5,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1536,6 +1538,13 @@ func (x *Transaction) GetChanges() uint32 {
 	return 0
 }
 
+func (x *Transaction) GetTraceparent() string {
+	if x != nil {
+		return x.Traceparent
+	}
+	return ""
+}
+
 // PackedChanges is a list of changes that repeats no names and types.
 type PackedChanges struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1557,8 +1566,10 @@ type PackedChanges struct {
 	// empty.
 	Contexts       [][]byte `protobuf:"bytes,9,rep,name=contexts,proto3" json:"contexts,omitempty"`
 	ContextIndexes []uint32 `protobuf:"varint,10,rep,packed,name=context_indexes,json=contextIndexes,proto3" json:"context_indexes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Empty if no change has a traceparent. Otherwise it has an entry for each change.
+	Traceparents  []string `protobuf:"bytes,11,rep,name=traceparents,proto3" json:"traceparents,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PackedChanges) Reset() {
@@ -1661,6 +1672,13 @@ func (x *PackedChanges) GetContextIndexes() []uint32 {
 	return nil
 }
 
+func (x *PackedChanges) GetTraceparents() []string {
+	if x != nil {
+		return x.Traceparents
+	}
+	return nil
+}
+
 // Change is the change of one row. In a result, the worker reads only op, table, key, row and topic.
 type Change struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1693,7 +1711,9 @@ type Change struct {
 	// which change all of their columns, and for deletes.
 	Changed []string `protobuf:"bytes,14,rep,name=changed,proto3" json:"changed,omitempty"`
 	// The JSON object that the application has attached to the transaction, or empty.
-	Context       []byte `protobuf:"bytes,15,opt,name=context,proto3" json:"context,omitempty"`
+	Context []byte `protobuf:"bytes,15,opt,name=context,proto3" json:"context,omitempty"`
+	// The W3C trace context of this call, if the change is traced. It differs between retries.
+	Traceparent   string `protobuf:"bytes,16,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1831,6 +1851,13 @@ func (x *Change) GetContext() []byte {
 		return x.Context
 	}
 	return nil
+}
+
+func (x *Change) GetTraceparent() string {
+	if x != nil {
+		return x.Traceparent
+	}
+	return ""
 }
 
 // Field is a column's value.
@@ -2394,12 +2421,13 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\achanges\x18\x02 \x03(\v2\x1d.millrace.transform.v1.ChangeR\achanges\x12\x16\n" +
 	"\x06states\x18\x03 \x03(\fR\x06states\x12<\n" +
 	"\x06packed\x18\x04 \x01(\v2$.millrace.transform.v1.PackedChangesR\x06packed\x12F\n" +
-	"\ftransactions\x18\x05 \x03(\v2\".millrace.transform.v1.TransactionR\ftransactions\"w\n" +
+	"\ftransactions\x18\x05 \x03(\v2\".millrace.transform.v1.TransactionR\ftransactions\"\x99\x01\n" +
 	"\vTransaction\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
 	"\x0ecommit_time_ms\x18\x02 \x01(\x03R\fcommitTimeMs\x12\x18\n" +
 	"\acontext\x18\x03 \x01(\fR\acontext\x12\x18\n" +
-	"\achanges\x18\x04 \x01(\rR\achanges\"\xcd\x02\n" +
+	"\achanges\x18\x04 \x01(\rR\achanges\x12 \n" +
+	"\vtraceparent\x18\x05 \x01(\tR\vtraceparent\"\xf1\x02\n" +
 	"\rPackedChanges\x12\x1f\n" +
 	"\vshapes_kept\x18\x01 \x01(\rR\n" +
 	"shapesKept\x12<\n" +
@@ -2413,7 +2441,8 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x05nulls\x18\b \x01(\fR\x05nulls\x12\x1a\n" +
 	"\bcontexts\x18\t \x03(\fR\bcontexts\x12'\n" +
 	"\x0fcontext_indexes\x18\n" +
-	" \x03(\rR\x0econtextIndexes\"\xa6\x03\n" +
+	" \x03(\rR\x0econtextIndexes\x12\"\n" +
+	"\ftraceparents\x18\v \x03(\tR\ftraceparents\"\xc8\x03\n" +
 	"\x06Change\x12\x0e\n" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12\x10\n" +
@@ -2430,7 +2459,8 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\vtransaction\x18\f \x01(\tR\vtransaction\x12$\n" +
 	"\x0ecommit_time_ms\x18\r \x01(\x03R\fcommitTimeMs\x12\x18\n" +
 	"\achanged\x18\x0e \x03(\tR\achanged\x12\x18\n" +
-	"\acontext\x18\x0f \x01(\fR\acontext\"b\n" +
+	"\acontext\x18\x0f \x01(\fR\acontext\x12 \n" +
+	"\vtraceparent\x18\x10 \x01(\tR\vtraceparent\"b\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x1b.millrace.transform.v1.TypeR\x04type\x12\x14\n" +

@@ -13,6 +13,8 @@ export class Transaction {
   readonly context: Context = NO_CONTEXT;
   /** They are in the source's order. There is at least one. */
   readonly changes: readonly RowChange[] = [];
+  /** The W3C trace context of the first sampled change, or empty. */
+  readonly traceparent: string = "";
   readonly #reports: Values[] = [];
 
   constructor(fields: Partial<Transaction>) {
@@ -59,11 +61,11 @@ export function transactionJob<S extends Settings>(
   const bounds = [0];
   batch.transactions.forEach((t, i) => bounds.push(bounds[i]! + t.changes));
   const handle = async (i: number, call: Call): Promise<ChangeResult> => {
-    const { id, commitTimeMs, context } = batch.transactions[i]!;
+    const { id, commitTimeMs, context, traceparent } = batch.transactions[i]!;
     try {
       const changes = batch.changes.slice(bounds[i], bounds[i + 1]).map((c) => input(c, undefined));
       const commitTime = commitTimeMs === 0n ? null : new Date(Number(commitTimeMs));
-      const transaction = new Transaction({ id, commitTime, context: readContext(context), changes });
+      const transaction = new Transaction({ id, commitTime, context: readContext(context), changes, traceparent });
       await f.handle(transaction, config, call);
       return { ...SKIPPED, action: Action.ACTION_DROP, reports: encodeReports(transaction.reports) };
     } catch (e) {

@@ -27,6 +27,7 @@ export function unpack(packed: PackedChanges, shapes: Change[]): Change[] {
       group: packed.groups[i]!,
       commitTimeMs: packed.commitTimesMs[i]!,
       context: packed.contexts.length > 0 ? packed.contexts[packed.contextIndexes[i]!]! : shape.context,
+      traceparent: packed.traceparents[i] ?? "",
       id: next().toString(),
       transaction: next().toString(),
       row: shape.row.map(field),

@@ -115,6 +115,8 @@ export class RowChange {
   readonly changed: readonly string[] = [];
   /** It is empty if the transaction has none. */
   readonly context: Context = NO_CONTEXT;
+  /** The W3C trace context of this call. It is empty unless the change is traced. */
+  readonly traceparent: string = "";
   readonly #state: State | undefined;
   #reports: Values[] | undefined;
 

@@ -35,6 +35,7 @@ def _pack(changes: Iterable[pb.Change]) -> pb.PackedChanges:
         packed.groups.append(c.group)
         packed.context_indexes.append(i)
         packed.contexts.append(c.context)
+        packed.traceparents.append(c.traceparent)
         packed.commit_times_ms.append(c.commit_time_ms)
         values += [c.id.encode(), c.transaction.encode(), *(f.value for f in fields)]
         nulls += bytes([False, False, *(f.type == pb.TYPE_UNSPECIFIED for f in fields)])
@@ -70,6 +71,10 @@ class Batch:
     def context(self, index: int) -> bytes:
         indexes = self._packed.context_indexes
         return self._packed.contexts[indexes[index]] if indexes else b""
+
+    def traceparent(self, index: int) -> str:
+        traceparents = self._packed.traceparents
+        return traceparents[index] if traceparents else ""
 
     def raw(self, at: int) -> bytes:
         return self.values[self.offsets[at] : self.offsets[at + 1]]

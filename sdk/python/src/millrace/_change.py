@@ -96,6 +96,8 @@ class RowChange:
     An insert changes all columns, and a delete none."""
     context: dict[str, Any] = dataclasses.field(default_factory=dict)
     """The JSON object that the application has attached to the transaction. It is empty if there is none."""
+    traceparent: str = ""
+    """The W3C trace context of this call. It is empty unless the change is traced."""
 
     def report(self, row: dict[str, Any]) -> None:
         """Adds a row to the pipeline's reports, such as a broken rule. It counts only if the handler succeeds."""
@@ -164,6 +166,7 @@ _LAZY: dict[str, Callable[[Input], Any]] = {
     "transaction": lambda given: given.batch.text(given.first - 1),
     "commit_time": lambda given: read_time(given.batch.commit_times_ms[given.index]),
     "context": lambda given: read_context(given.batch.context(given.index)),
+    "traceparent": lambda given: given.batch.traceparent(given.index),
     "key": lambda given: list(given.shape.key),
     "changed": lambda given: list(given.shape.changed),
     "state": lambda _: _NoState(),

@@ -30,6 +30,8 @@ class Transaction:
     """The context of the last change that has one."""
     reports: list[dict[str, Any]] = dataclasses.field(default_factory=list)
     """The rows that the handler has reported."""
+    traceparent: str = ""
+    """The W3C trace context of the first sampled change, or empty."""
 
     def report(self, row: dict[str, Any]) -> None:
         """Adds a row to the pipeline's reports, such as a broken rule. It counts only if the handler succeeds."""
@@ -53,6 +55,7 @@ class _TransactionFunction(Function):
             try:
                 changes = [given.change() for given in own]
                 whole = Transaction(changes, t.id, read_time(t.commit_time_ms), read_context(t.context))
+                whole.traceparent = t.traceparent
                 await settle(self._call(whole, config))
                 reports = encode_reports([*whole.reports, *(row for change in changes for row in change.reports)])
             except Exception as e:  # noqa: BLE001 - any error of the handler fails only its transaction

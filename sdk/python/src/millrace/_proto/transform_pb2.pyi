@@ -258,19 +258,21 @@ class ChangeBatch(_message.Message):
     def __init__(self, id: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., states: _Optional[_Iterable[bytes]] = ..., packed: _Optional[_Union[PackedChanges, _Mapping]] = ..., transactions: _Optional[_Iterable[_Union[Transaction, _Mapping]]] = ...) -> None: ...
 
 class Transaction(_message.Message):
-    __slots__ = ("id", "commit_time_ms", "context", "changes")
+    __slots__ = ("id", "commit_time_ms", "context", "changes", "traceparent")
     ID_FIELD_NUMBER: _ClassVar[int]
     COMMIT_TIME_MS_FIELD_NUMBER: _ClassVar[int]
     CONTEXT_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
+    TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     id: str
     commit_time_ms: int
     context: bytes
     changes: int
-    def __init__(self, id: _Optional[str] = ..., commit_time_ms: _Optional[int] = ..., context: _Optional[bytes] = ..., changes: _Optional[int] = ...) -> None: ...
+    traceparent: str
+    def __init__(self, id: _Optional[str] = ..., commit_time_ms: _Optional[int] = ..., context: _Optional[bytes] = ..., changes: _Optional[int] = ..., traceparent: _Optional[str] = ...) -> None: ...
 
 class PackedChanges(_message.Message):
-    __slots__ = ("shapes_kept", "new_shapes", "shapes", "groups", "commit_times_ms", "values", "ends", "nulls", "contexts", "context_indexes")
+    __slots__ = ("shapes_kept", "new_shapes", "shapes", "groups", "commit_times_ms", "values", "ends", "nulls", "contexts", "context_indexes", "traceparents")
     SHAPES_KEPT_FIELD_NUMBER: _ClassVar[int]
     NEW_SHAPES_FIELD_NUMBER: _ClassVar[int]
     SHAPES_FIELD_NUMBER: _ClassVar[int]
@@ -281,6 +283,7 @@ class PackedChanges(_message.Message):
     NULLS_FIELD_NUMBER: _ClassVar[int]
     CONTEXTS_FIELD_NUMBER: _ClassVar[int]
     CONTEXT_INDEXES_FIELD_NUMBER: _ClassVar[int]
+    TRACEPARENTS_FIELD_NUMBER: _ClassVar[int]
     shapes_kept: int
     new_shapes: _containers.RepeatedCompositeFieldContainer[Change]
     shapes: _containers.RepeatedScalarFieldContainer[int]
@@ -291,10 +294,11 @@ class PackedChanges(_message.Message):
     nulls: bytes
     contexts: _containers.RepeatedScalarFieldContainer[bytes]
     context_indexes: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, shapes_kept: _Optional[int] = ..., new_shapes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., shapes: _Optional[_Iterable[int]] = ..., groups: _Optional[_Iterable[int]] = ..., commit_times_ms: _Optional[_Iterable[int]] = ..., values: _Optional[bytes] = ..., ends: _Optional[_Iterable[int]] = ..., nulls: _Optional[bytes] = ..., contexts: _Optional[_Iterable[bytes]] = ..., context_indexes: _Optional[_Iterable[int]] = ...) -> None: ...
+    traceparents: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, shapes_kept: _Optional[int] = ..., new_shapes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., shapes: _Optional[_Iterable[int]] = ..., groups: _Optional[_Iterable[int]] = ..., commit_times_ms: _Optional[_Iterable[int]] = ..., values: _Optional[bytes] = ..., ends: _Optional[_Iterable[int]] = ..., nulls: _Optional[bytes] = ..., contexts: _Optional[_Iterable[bytes]] = ..., context_indexes: _Optional[_Iterable[int]] = ..., traceparents: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Change(_message.Message):
-    __slots__ = ("op", "table", "key", "row", "topic", "before", "id", "schema", "sample", "group", "origin", "transaction", "commit_time_ms", "changed", "context")
+    __slots__ = ("op", "table", "key", "row", "topic", "before", "id", "schema", "sample", "group", "origin", "transaction", "commit_time_ms", "changed", "context", "traceparent")
     OP_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
@@ -310,6 +314,7 @@ class Change(_message.Message):
     COMMIT_TIME_MS_FIELD_NUMBER: _ClassVar[int]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     CONTEXT_FIELD_NUMBER: _ClassVar[int]
+    TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
     op: str
     table: str
     key: _containers.RepeatedScalarFieldContainer[str]
@@ -325,7 +330,8 @@ class Change(_message.Message):
     commit_time_ms: int
     changed: _containers.RepeatedScalarFieldContainer[str]
     context: bytes
-    def __init__(self, op: _Optional[str] = ..., table: _Optional[str] = ..., key: _Optional[_Iterable[str]] = ..., row: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., topic: _Optional[str] = ..., before: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., id: _Optional[str] = ..., schema: _Optional[str] = ..., sample: bool = ..., group: _Optional[int] = ..., origin: _Optional[str] = ..., transaction: _Optional[str] = ..., commit_time_ms: _Optional[int] = ..., changed: _Optional[_Iterable[str]] = ..., context: _Optional[bytes] = ...) -> None: ...
+    traceparent: str
+    def __init__(self, op: _Optional[str] = ..., table: _Optional[str] = ..., key: _Optional[_Iterable[str]] = ..., row: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., topic: _Optional[str] = ..., before: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., id: _Optional[str] = ..., schema: _Optional[str] = ..., sample: bool = ..., group: _Optional[int] = ..., origin: _Optional[str] = ..., transaction: _Optional[str] = ..., commit_time_ms: _Optional[int] = ..., changed: _Optional[_Iterable[str]] = ..., context: _Optional[bytes] = ..., traceparent: _Optional[str] = ...) -> None: ...
 
 class Field(_message.Message):
     __slots__ = ("name", "type", "value")

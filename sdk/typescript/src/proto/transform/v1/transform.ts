@@ -267,6 +267,8 @@ export interface Transaction {
   context: Buffer;
   /** The number of its changes, at least 1. */
   changes: number;
+  /** The traceparent of its first sampled change, or empty. */
+  traceparent: string;
 }
 
 /** PackedChanges is a list of changes that repeats no names and types. */
@@ -291,6 +293,8 @@ export interface PackedChanges {
    */
   contexts: Buffer[];
   contextIndexes: number[];
+  /** Empty if no change has a traceparent. Otherwise it has an entry for each change. */
+  traceparents: string[];
 }
 
 /** Change is the change of one row. In a result, the worker reads only op, table, key, row and topic. */
@@ -327,6 +331,8 @@ export interface Change {
   changed: string[];
   /** The JSON object that the application has attached to the transaction, or empty. */
   context: Buffer;
+  /** The W3C trace context of this call, if the change is traced. It differs between retries. */
+  traceparent: string;
 }
 
 /** Field is a column's value. */
@@ -1842,7 +1848,7 @@ export const ChangeBatch: MessageFns<ChangeBatch> = {
 };
 
 function createBaseTransaction(): Transaction {
-  return { id: "", commitTimeMs: 0n, context: Buffer.alloc(0), changes: 0 };
+  return { id: "", commitTimeMs: 0n, context: Buffer.alloc(0), changes: 0, traceparent: "" };
 }
 
 export const Transaction: MessageFns<Transaction> = {
@@ -1861,6 +1867,9 @@ export const Transaction: MessageFns<Transaction> = {
     }
     if (message.changes !== 0) {
       writer.uint32(32).uint32(message.changes);
+    }
+    if (message.traceparent !== "") {
+      writer.uint32(42).string(message.traceparent);
     }
     return writer;
   },
@@ -1910,6 +1919,14 @@ export const Transaction: MessageFns<Transaction> = {
             message.changes = reader.uint32();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.traceparent = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1935,6 +1952,7 @@ function createBasePackedChanges(): PackedChanges {
     nulls: Buffer.alloc(0),
     contexts: [],
     contextIndexes: [],
+    traceparents: [],
   };
 }
 
@@ -1992,6 +2010,9 @@ export const PackedChanges: MessageFns<PackedChanges> = {
         writer.uint32(v);
       }
       writer.join();
+    }
+    for (const v of message.traceparents) {
+      writer.uint32(90).string(v!);
     }
     return writer;
   },
@@ -2139,6 +2160,14 @@ export const PackedChanges: MessageFns<PackedChanges> = {
 
             break;
           }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.traceparents.push(reader.string());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2169,6 +2198,7 @@ function createBaseChange(): Change {
     commitTimeMs: 0n,
     changed: [],
     context: Buffer.alloc(0),
+    traceparent: "",
   };
 }
 
@@ -2221,6 +2251,9 @@ export const Change: MessageFns<Change> = {
     }
     if (message.context.length !== 0) {
       writer.uint32(122).bytes(message.context);
+    }
+    if (message.traceparent !== "") {
+      writer.uint32(130).string(message.traceparent);
     }
     return writer;
   },
@@ -2356,6 +2389,14 @@ export const Change: MessageFns<Change> = {
             }
 
             message.context = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.traceparent = reader.string();
             continue;
           }
         }
