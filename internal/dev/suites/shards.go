@@ -166,7 +166,7 @@ var connectorShards = []suite{
 		tests: selection{systest: `
 			TestConsole TestConsoleStatusLogic TestConsolePipelineActions TestConsoleFiles TestConsoleTargets
 			TestConsolePipeline TestConsolePipelineLife TestConsolePipelineHolds TestConsoleAtScale
-			TestSkipWithDeadLetter`},
+			TestConsoleTrace TestSkipWithDeadLetter`},
 	},
 	{
 		name: "connect-plugins", subject: "Kafka Connect's plugins, and connectors in other programs",

@@ -32,3 +32,12 @@ func TestConsoleTargets(t *testing.T) {
 		t.Errorf("the target has written no CSV file: %v", err)
 	}
 }
+
+func TestConsoleTrace(t *testing.T) {
+	t.Parallel()
+	box := mailbox.Start(t, false)
+	browsePipeline(t, &fleet.Fleet{}, []string{
+		"ADMIN=any:one", "FUNCTION=" + mask, "LAKE=" + t.TempDir(), "MAIL_CA=" + box.CA,
+		"MAIL=smtp://" + mailbox.User + ":" + mailbox.Password + "@" + box.Addr,
+	}, "test/pipeline-trace.js")
+}

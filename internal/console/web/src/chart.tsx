@@ -4,13 +4,12 @@ import type { JSX } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import uPlot from 'uplot'
 import 'uplot/dist/uPlot.min.css'
-import type { Moment } from './api.ts'
 import { language, texts } from './texts.ts'
 
-export function Curve(p: {
+export function Curve<T extends { at_unix_ms: number }>(p: {
   title: string
-  points: Moment[]
-  value: (m: Moment) => number
+  points: T[]
+  value: (m: T) => number
   show: (n: number) => string
 }): JSX.Element {
   const place = useRef<HTMLDivElement>(null)
@@ -29,6 +28,7 @@ export function Curve(p: {
         ticks: { show: false },
         font: '12px system-ui',
       }
+      const points = { show: p.points.some((m) => p.value(m) < 0), size: 4 } // a value between two gaps has no line
       plot = new uPlot(
         {
           width: element.clientWidth,
@@ -54,7 +54,7 @@ export function Curve(p: {
             },
             { ...axis, size: 64, values: (_, ticks) => ticks.map(p.show) },
           ],
-          series: [{}, { stroke: color('--accent'), width: 2, fill: color('--flow'), points: { show: false } }],
+          series: [{}, { stroke: color('--accent'), width: 2, fill: color('--flow'), points }],
         },
         [p.points.map((m) => m.at_unix_ms / 1000), p.points.map((m) => (p.value(m) < 0 ? null : p.value(m)))],
         element,

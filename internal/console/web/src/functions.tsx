@@ -3,6 +3,7 @@
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { ask, connectorPath, get, own, type Fn, type FunctionUsage, type LogLine, type Progress } from './api.ts'
+import { FunctionCharts } from './function-charts.tsx'
 import { Loads, ScaleForm } from './function-load.tsx'
 import { me, useRevision, watchFunction } from './live.ts'
 import {
@@ -172,6 +173,7 @@ function FunctionPage({ f, again }: { f: Fn; again: () => void }): JSX.Element {
           <span lang="en">{f.canary.ended}</span>
         </p>
       )}
+      {f.connectors.length > 0 && <FunctionCharts name={f.name} />}
       <section>
         <h2>{t.versions}</h2>
         <Table

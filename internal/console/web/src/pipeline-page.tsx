@@ -15,7 +15,7 @@ import { ProblemList } from './pipeline-problems.tsx'
 import { Replays } from './pipeline-replay.tsx'
 import { Charts, Route } from './pipeline-route.tsx'
 import { Saved } from './pipeline-saved.tsx'
-import { Tables } from './pipeline-tables.tsx'
+import { manyTargets, Tables } from './pipeline-tables.tsx'
 import { judgedBy, withWaitingTables } from './pipelines.ts'
 import { route, to } from './route.ts'
 import { texts } from './texts.ts'
@@ -77,13 +77,19 @@ function Tabs(view: View & { changed: () => void }): JSX.Element {
   const hasCopies = !status.actions || status.actions.copies
   const hasOriginals = spec && spec.sources.length > (status.actions?.incomparable?.length ?? 0)
   const hasReplays = status.replays || (me.value.role === 'admin' && status.actions?.replay)
+  const parts = withWaitingTables(status.tables, judgedBy(status, connectors))
+  const way = <Route name={name} spec={spec} connectors={parts} />
+  // A long list of targets would push the tables off the first screen.
+  const hasManyTargets = connectors.filter((c) => c.kind === 'sink').length >= manyTargets
   const tabs: Record<string, JSX.Element> = {
     overview: (
       <>
-        <Route name={name} spec={spec} connectors={withWaitingTables(status.tables, judgedBy(status, connectors))} />
+        {!hasManyTargets && way}
         {status.backlogs && <Backlogs rows={status.backlogs} />}
+        {hasManyTargets && <Tables {...view} />}
+        {hasManyTargets && way}
         {status.functions && <PipelineFunctions rows={status.functions} />}
-        <Tables {...view} />
+        {!hasManyTargets && <Tables {...view} />}
         <Charts connectors={connectors} />
         {status.notes.map((note) => (
           <p key={note} class="soft" lang="en">

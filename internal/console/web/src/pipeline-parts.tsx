@@ -56,9 +56,12 @@ export const kindOf = (step: StepSpec): string =>
 export const stepText = (step: StepSpec): string =>
   step.mapping ?? step.function ?? JSON.stringify(step.join ?? step.sum ?? step.config)
 
-export function TableChecks({ table }: { table: PipelineTable }): JSX.Element {
+export function TableChecks({ table, brief }: { table: PipelineTable; brief?: boolean }): JSX.Element {
   const t = texts.value.pipeline
   const check = table.recent_check
+  const details = { keys: undefined, reason: undefined, excluded: undefined }
+  if (brief && (table.proof?.result ?? 'unknown') === 'unknown') return <></>
+  if (brief) return <Verified proof={table.proof && { ...table.proof, ...details }} />
   return (
     <>
       <Verified proof={table.proof && { ...table.proof, keys: undefined }} />

@@ -13,6 +13,9 @@ import { refine, route, to } from './route.ts'
 import { gridOf, stateRank, type Grid, type GridRow } from './table-grid.ts'
 import { texts } from './texts.ts'
 
+/** manyTargets is the number of targets from which their columns need all of the page's width. */
+export const manyTargets = 4
+
 /** TableGrid shows a grid with its count and a search. Its children stand beside the search. */
 export function TableGrid<T>(p: {
   grid: Grid<T>
@@ -27,13 +30,20 @@ export function TableGrid<T>(p: {
     const cell = row.cells.get(target)
     return cell ? <div class="copy">{p.cell(cell)}</div> : <span class="soft">–</span>
   }
+  const isDense = p.grid.targets.length >= manyTargets
+  const title = (row: GridRow<T>): JSX.Element => (
+    <>
+      <strong>{row.title}</strong>
+      {isDense && p.buttons && <div class="actions">{p.buttons(row)}</div>}
+    </>
+  )
   const columns = [
-    { name: t.table, long: true, show: (row: GridRow<T>) => <strong>{row.title}</strong> },
+    { name: t.table, long: true, show: title },
     ...p.grid.targets.map((target) => ({ name: target, wide: true, show: cellOf(target) })),
-    ...(p.buttons ? [{ name: '', number: true, show: p.buttons }] : []),
+    ...(p.buttons && !isDense ? [{ name: '', number: true, show: p.buttons }] : []),
   ]
   return (
-    <section class="table-grid">
+    <section class={isDense ? 'table-grid dense' : 'table-grid'}>
       <div class="summary">
         <h2>{t.tableCount(number(p.grid.rows.length))}</h2>
         <input
@@ -82,17 +92,25 @@ export function Tables(p: { status: Status; spec?: PipelineSpec; changed: () => 
       </>
     )
   }
-  const cell = (x: PipelineTable): JSX.Element => (
-    <>
-      <StateBadge state={x.state} />
-      {keepsCopies(x.target) && <TableChecks table={x} />}
-      <p class="soft fine">
-        {[x.rows_loaded > 0 && t.loaded(number(x.rows_loaded)), t.changes(number(x.changes)), t.lags(lagText(x.lag_ms))]
-          .filter(Boolean)
-          .join(' · ')}
-      </p>
-    </>
-  )
+  const isDense = grid.targets.length >= manyTargets
+  const cell = (x: PipelineTable): JSX.Element => {
+    const loaded = x.rows_loaded > 0 && t.loaded(number(x.rows_loaded))
+    const figures = [loaded, t.changes(number(x.changes)), t.lags(lagText(x.lag_ms))].filter(Boolean)
+    const lines = isDense ? figures.slice(x.state === 'loading' ? 0 : -2) : [figures.join(' · ')]
+    // An earlier comparison says nothing about a copy whose changes wait.
+    const isOutdated = ['suspended', 'paused'].includes(x.state) && x.proof?.result === 'equal'
+    return (
+      <>
+        <StateBadge state={x.state} />
+        {keepsCopies(x.target) && !isOutdated && <TableChecks table={x} brief={isDense} />}
+        {lines.map((line) => (
+          <p key={line} class="soft fine">
+            {line}
+          </p>
+        ))}
+      </>
+    )
+  }
   return (
     <TableGrid grid={grid} cell={cell} buttons={admin ? buttons : undefined}>
       {admin && <a href={to(['pipelines', name, 'edit'], { at: 'tables' })}>{t.chooseTables}</a>}

@@ -139,6 +139,7 @@ export const en = {
   severalTopics: 'several topics',
   onMap: 'Show on the map',
   lastHour: 'The last hour',
+  functionCharts: { calls: 'Calls a minute', errors: 'Errors a minute', duration: 'Mean duration of a call' },
   historyShort: 'The leader keeps these curves for an hour. After a change of the leader, they start again.',
   asTable: 'As a table',
 
@@ -472,10 +473,11 @@ export const en = {
   notSearched: 'not searched, because the time limit was reached.',
 
   letters: 'Dead letters',
-  noDeadLetters: 'No dead letters',
+  noDeadLetters: 'No dead letters of single connectors',
   noDeadLettersText:
     'This page shows records that a connector could not process. ' +
-    'The connector needs errors.tolerance=all and errors.deadletterqueue.topic.name.',
+    'The connector needs errors.tolerance=all and errors.deadletterqueue.topic.name. ' +
+    'A pipeline keeps its rejected rows, and shows them on its own page.',
   waiting: (n: string) => `${n} open`,
   replayed: 'replayed',
   replayedCount: (n: string) => `${n} replayed`,

@@ -122,6 +122,7 @@ export const zh: typeof en = {
   severalTopics: '多个主题',
   onMap: '在数据流中查看',
   lastHour: '最近一小时',
+  functionCharts: { calls: '每分钟调用次数', errors: '每分钟错误数', duration: '平均调用耗时' },
   historyShort: '主节点保留最近一小时的曲线。切换主节点后，曲线重新开始。',
   asTable: '以表格显示',
 
@@ -424,9 +425,9 @@ export const zh: typeof en = {
   notSearched: '时间已到，未查找。',
 
   letters: '死信',
-  noDeadLetters: '没有死信',
+  noDeadLetters: '单个连接器没有死信',
   noDeadLettersText:
-    '连接器设置了 errors.tolerance=all 和 errors.deadletterqueue.topic.name 时，无法处理的记录会出现在这里。',
+    '连接器设置了 errors.tolerance=all 和 errors.deadletterqueue.topic.name 时，无法处理的记录会出现在这里。管道会保留被拒绝的行，并在其页面上显示。',
   waiting: (n) => `${n} 条待处理`,
   replayed: '已重放',
   replayedCount: (n) => `已重放 ${n} 条`,
