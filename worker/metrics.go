@@ -46,7 +46,7 @@ var (
 	metricCommitted = obs.Gauge("millrace_task_last_commit_timestamp_seconds", "Time of the task's last commit.",
 		"connector", "task")
 	metricLag     = obs.Gauge("millrace_task_lag_records", "Records of the input that remain to be processed. Missing if unknown.", "connector", "task")
-	metricLagTime = obs.Gauge("millrace_task_lag_seconds", "Age of the oldest change that waits for a step, "+
+	metricLagTime = obs.Gauge("millrace_task_lag_seconds", "Age of the oldest change that waits for a step or in a suspended table, "+
 		"or of the newest processed record if more records are waiting. Missing if unknown.", "connector", "task")
 
 	metricStageChanges = obs.Counter("millrace_task_stage_changes_total",
@@ -213,17 +213,22 @@ func (t taskNow) collect(emit obs.Emit) {
 	if lag.Records >= 0 {
 		put(metricLag, float64(lag.Records))
 	}
+	for _, table := range p.GetStreams().GetTables() {
+		if table.Cause != "" && table.HeldSinceUnixMs > 0 {
+			lag.MS = max(lag.MS, time.Now().UnixMilli()-table.HeldSinceUnixMs)
+		}
+	}
 	if lag.MS >= 0 {
 		put(metricLagTime, float64(lag.MS)/1000)
 	}
-	functionLoad(p, put)
+	functionLoad(p, t.progress.Stopped.Load(), put)
 	snapshot(p.Detail, put)
 	usage(p.Function, put)
 	deployed(p.FunctionState, put)
 }
 
-// functionLoad reads the present work of the task's function.
-func functionLoad(p *clusterv1.Progress, put func(m *obs.Metric, v float64, more ...string)) {
+// functionLoad reads the present work of the task's function. stopped changes wait behind a failure.
+func functionLoad(p *clusterv1.Progress, stopped int64, put func(m *obs.Metric, v float64, more ...string)) {
 	load, name := p.FunctionLoad, cmp.Or(p.Function.GetName(), p.FunctionState.GetName())
 	if load == nil {
 		return
@@ -234,7 +239,7 @@ func functionLoad(p *clusterv1.Progress, put func(m *obs.Metric, v float64, more
 			queued += table.Changes
 		}
 	}
-	put(metricBacklog, float64(load.Backlog), name)
+	put(metricBacklog, float64(load.Backlog+stopped), name)
 	put(metricQueued, float64(queued), name)
 	put(metricInFlight, float64(load.CallsInFlight), name)
 	put(metricInstancesWanted, float64(load.InstancesWanted), name)

@@ -24,6 +24,9 @@ type batch struct {
 	isSuspect bool
 	// notBefore is the end of the wait after an error that concerns all requests.
 	notBefore time.Time
+	// sent are the items of the last request. status is that of its response, or 0.
+	sent   []*item
+	status int
 }
 
 // part is the content of a request.
@@ -52,6 +55,10 @@ func (b *batch) attempt(ctx context.Context, t *task) (o outcome) {
 	}()
 	p := &b.parts[0]
 	resp, err := t.send(ctx, p.items)
+	b.sent, b.status = p.items, 0
+	if err == nil {
+		b.status = resp.Status
+	}
 	if ctx.Err() != nil {
 		o.err = ctx.Err()
 		return o

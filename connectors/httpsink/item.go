@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/function/dispatch"
 )
@@ -26,6 +27,8 @@ type item struct {
 	// done is true if the item is accepted, ignored or tolerated. blame is the reason of its rejection.
 	done  bool
 	blame error
+	// answer counts the requests since the worker has last asked.
+	answer connectors.Answer
 }
 
 func (i *item) isAnswered() bool { return i.done || i.blame != nil }
@@ -47,7 +50,7 @@ func (t *task) newItem(r *record.Record) *item {
 	it := &item{place: placeOf(r), topic: r.Topic}
 	switch {
 	case r.Value == nil && t.nulls == "ignore":
-		it.done = true
+		it.done, it.answer = true, connectors.Answer{Omitted: true, Text: NullValues + "=ignore"}
 	case r.Value == nil && t.nulls == "fail":
 		it.blame = fmt.Errorf("the record has no value (%s=fail)", NullValues)
 	default:

@@ -17,6 +17,8 @@ type inventory struct {
 	known map[place]*item
 	// put are the items that the next Flush forgets, and blamed those that a Put has blamed.
 	put, blamed []*item
+	// last are the items of the last Put, or nil if it has queued nothing.
+	last []*item
 	// newest is the last queued record, and messages the number of its message. returned is the highest
 	// number for which Put has returned a result.
 	newest             place
@@ -88,6 +90,7 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 		return ctx.Err()
 	}
 	items, err := t.itemsOf(records)
+	t.last = items
 	if err != nil {
 		return err
 	}
@@ -109,6 +112,18 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 		errs[i], t.blamed = b, append(t.blamed, items[b.Index])
 	}
 	return errors.Join(errs...)
+}
+
+// Answer implements connectors.Answerer.
+func (t *task) Answer(index int) connectors.Answer {
+	if index >= len(t.last) {
+		return connectors.Answer{}
+	}
+	t.sender.mu.Lock()
+	defer t.sender.mu.Unlock()
+	answer := t.last[index].answer
+	t.last[index].answer.Attempts = 0
+	return answer
 }
 
 // itemsOf returns the item of each record, and queues the new ones. If one of those cannot be sent, it

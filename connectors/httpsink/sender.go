@@ -2,7 +2,9 @@ package httpsink
 
 import (
 	"context"
+	"net/http"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -139,8 +141,12 @@ func (s *sender) finish(call *dispatch.Call[*batch], o outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := call.Jobs[0].Item
+	for _, it := range b.sent {
+		it.answer.Attempts++
+	}
+	answer := strconv.Itoa(b.status) + " " + http.StatusText(b.status)
 	for _, it := range o.accepted {
-		it.done = true
+		it.done, it.answer.Text = true, answer
 	}
 	for it, cause := range o.blamed {
 		it.blame = cause

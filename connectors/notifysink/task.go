@@ -33,6 +33,8 @@ type task struct {
 	webclient.Probing
 	// accepted says for each record of the last Put whether its message was sent.
 	accepted []bool
+	// answers has an entry for each record of the last Put.
+	answers []connectors.Answer
 
 	memory    memory
 	oldValues *oldValueCheck
@@ -111,7 +113,7 @@ func (t *task) lasting(err error) error {
 
 // Put implements connectors.SinkTask: it returns when people were told of each event that they are to be told of.
 func (t *task) Put(ctx context.Context, records []record.Record) error {
-	t.accepted = make([]bool, len(records))
+	t.accepted, t.answers = make([]bool, len(records)), make([]connectors.Answer, len(records))
 	items, err := t.items(ctx, records)
 	if err != nil {
 		return err
@@ -144,6 +146,20 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 // Accepted implements connectors.PartialSink.
 func (t *task) Accepted(index int) bool { return t.accepted[index] }
 
+// Answer implements connectors.Answerer.
+func (t *task) Answer(index int) connectors.Answer { return t.answers[index] }
+
+// MayOmit implements connectors.Omitter.
+func (*task) MayOmit(config map[string]string) bool {
+	v, _ := spec.Parse(config) // the plan has checked it
+	e, problems := compile(v)
+	return len(problems) > 0 || v.Duration(MaxAge) > 0 || e.condition != nil || e.key != nil
+}
+
+func (t *task) omit(index int, reason string) {
+	t.answers[index] = connectors.Answer{Omitted: true, Text: reason}
+}
+
 // MarksOffsets makes the worker deliver held rows in virtual partitions, which have their own marks.
 func (*task) MarksOffsets() {}
 
@@ -163,6 +179,7 @@ func (t *task) items(ctx context.Context, records []record.Record) ([]item, erro
 		c, ok := r.Value.(*record.ChangeEvent)
 		switch {
 		case r.Value == nil || ok && c.Op == record.OpStatement:
+			t.omit(i, "the record has no row")
 			continue // a tombstone: its delete came before it
 		case t.memory.told(r, row):
 			t.counts["told.before"]++
@@ -173,11 +190,13 @@ func (t *task) items(ctx context.Context, records []record.Record) ([]item, erro
 			continue
 		}
 		if t.memory.repeats(r.From(), c) {
+			t.omit(i, "the source has repeated the change")
 			continue
 		}
 		e := newEvent(r, c, t.oldValues.reads.Required)
 		if t.maxAge > 0 && now.Sub(e.Time) > t.maxAge {
 			t.counts["too.old"]++
+			t.omit(i, "the change is older than "+MaxAge)
 			continue
 		}
 		e.Partition = connectors.HomePartition(r.Partition)
@@ -195,8 +214,10 @@ func (t *task) items(ctx context.Context, records []record.Record) ([]item, erro
 			blamed = append(blamed, &connectors.RecordError{Index: i, Err: err})
 		case !wanted:
 			t.counts["passed.over"]++
+			t.omit(i, "the condition in the target's config is false")
 		case it.key != "" && (here[it.key] || t.memory.quiet(it.key, now)):
 			t.counts["quiet"]++
+			t.omit(i, "a message with the same key was sent within "+QuietWindow)
 		default:
 			here[it.key] = true
 			out = append(out, it)
@@ -275,7 +296,7 @@ func (t *task) tell(ctx context.Context, items []item) (int, error) {
 			notice.text = cut(notice.text, t.bytes-len(notice.title)-1)
 		}
 		if err == nil {
-			err = t.deliver(ctx, late, notice)
+			err = t.deliver(ctx, late, notice, items[:n])
 		}
 		switch f := asFailure(err); {
 		case err == nil:
@@ -325,9 +346,12 @@ func (t *task) compose(ctx context.Context, items []item) (*notice, error) {
 }
 
 // deliver takes a notice through, with its repetitions. What is on its way when ctx ends has until the end of late.
-func (t *task) deliver(ctx, late context.Context, n *notice) error {
+func (t *task) deliver(ctx, late context.Context, n *notice, items []item) error {
 	for try := 0; ; try++ {
 		err := t.sender.send(late, n)
+		for _, it := range items {
+			t.answers[it.index].Attempts++
+		}
 		t.memory.sent(t.limits, time.Now()) // one that was refused counts, too
 		f := asFailure(err)
 		tick := t.moved

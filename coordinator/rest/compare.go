@@ -29,7 +29,7 @@ func comparisonRoutes() []route {
 			method: http.MethodDelete, path: at + "/{comparison}", handle: stopComparison,
 			out: map[int]any{http.StatusNoContent: nil}, about: "Stop a comparison.",
 		},
-	}, checkRoutes()...)
+	}, append(checkRoutes(), traceRoutes()...)...)
 }
 
 func comparisons(s *Server, _ *http.Request) (int, any, error) {

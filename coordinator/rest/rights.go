@@ -38,7 +38,8 @@ var rules = func() map[string]rule {
 		~/connectors/{connector}/logs ~/connectors/{connector}/history ~/pipelines/{pipeline}/status`)
 	add(rule{login.SeeConfigs, true}, http.MethodGet, `~/cluster/history`)
 	add(rule{login.SeeRecords, true}, http.MethodGet, `~/records/{topic}`)
-	add(rule{login.SeeRecords, false}, http.MethodGet, `~/records/{topic}/trail ~/pipelines/{pipeline}/parked`)
+	add(rule{login.SeeRecords, false}, http.MethodGet, `~/records/{topic}/trail ~/pipelines/{pipeline}/parked
+		~/pipelines/{pipeline}/trace ~/pipelines/{pipeline}/deliveries`)
 	add(rule{login.Control, false}, http.MethodPut, `/connectors/{connector}/pause /connectors/{connector}/resume
 		~/pipelines/{pipeline}/pause ~/pipelines/{pipeline}/resume`)
 	add(rule{login.Control, false}, http.MethodPost, `~/restart-failed ~/pipelines/{pipeline}/sync

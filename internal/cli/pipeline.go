@@ -20,6 +20,7 @@ func newPipelineCommand(c *client) *cobra.Command {
 		pipelineCreateCommand(c), pipelinePlanCommand(c), pipelineStatusCommand(c), pipelineWaitCommand(c),
 		pipelineListCommand(c), pipelineGetCommand(c), pipelineDeleteCommand(c), pipelineTableCommand(c),
 		pipelineReloadCommand(c), newPipelineVerifyCommand(c), newPipelineCutoverCommand(c), newPipelinePreviewCommand(c),
+		pipelineTraceCommand(c), pipelineDeliveriesCommand(c),
 		pipelineParkedCommand(c), pipelineConfirmCommand(c), pipelineKeepCommand(c), pipelineUndoCommand(c),
 		pipelineAcceptCommand(c),
 		pipelineReplayCommand(c),

@@ -388,6 +388,8 @@ func (n *node) runWorker(ctx context.Context, isCoordinator bool) error {
 			switch kind {
 			case worker.StepSignal:
 				return n.steps.Load().Answer(ctx, data)
+			case herder.DeliveriesSignal:
+				return n.worker.Load().Deliveries(data)
 			case jobSignal:
 				return "", fetchJob(data)
 			}

@@ -96,7 +96,7 @@ func (r *stepRuntime) send(ctx context.Context, step relayedStep) (string, error
 // Open implements derive.Runtime.
 func (r *stepRuntime) Open(ctx context.Context, keys map[string]string, onlyDeterministic bool,
 ) (derive.Function, error) {
-	if keys[transform.Mapping] != "" {
+	if keys[transform.Mapping] != "" || keys[transform.SelectOrigins] != "" {
 		f, err := worker.OpenMapping(ctx, &api.NodeRun{Name: "mapping", Config: keys})
 		return localMapping{f}, err
 	}

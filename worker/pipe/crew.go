@@ -49,6 +49,8 @@ type crew struct {
 	tally  *tally      // of the canary that there is to be; follow's own
 	// truncation is the latest reload that hideReloads has let pass.
 	truncation string
+
+	deliveries deliveryLister
 }
 
 // newCrew starts the function and returns when it is up. A version that has never worked and does not start leaves the work to the one that has.
@@ -149,6 +151,9 @@ func (c *crew) backlogRules() backlogRules {
 // apply makes one call of the current version.
 func (c *crew) apply(ctx context.Context, f Function, in []kafka.Fetched) ([]Outcome, error) {
 	out, err := c.applyChecked(c.state.offer(ctx), f, in)
+	if c.opts.Destination && c.Pipeline != "" && err == nil && len(out) == len(in) {
+		c.deliveries.list(&c.Deps, in, out)
+	}
 	if err == nil && slices.ContainsFunc(out, func(o Outcome) bool { return !again(&o) }) {
 		c.Live.Moved() // a function that works has not stalled, however long it takes for the whole batch
 	}

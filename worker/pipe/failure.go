@@ -27,8 +27,24 @@ func (o *Outcome) Cause() error {
 	if o.table == "" {
 		return errors.New(o.Reason)
 	}
-	return connectors.WithCode(errors.New(describeFailure(o)), cmp.Or(o.code, connectors.CodeStepFails), "")
+	err := errors.New(describeFailure(o))
+	if o.Busy {
+		err = busyError{err}
+	}
+	return connectors.WithCode(err, cmp.Or(o.code, connectors.CodeStepFails), "")
 }
+
+type busyError struct{ error }
+
+// IsBusy reports whether an error is the Cause of an outcome that is Busy.
+func IsBusy(err error) bool {
+	_, ok := errors.AsType[busyError](err)
+	return ok
+}
+
+// FixForBusyFunction is the advice for a table whose function asks for retries.
+const FixForBusyFunction = "The table's changes wait, and continue by themselves when the function accepts them. " +
+	"If this lasts, check the service that the function calls"
 
 // describeFailure words a step's failure.
 func describeFailure(o *Outcome) string {
@@ -46,6 +62,9 @@ func describeFailure(o *Outcome) string {
 		who = "A template"
 	case step != "":
 		who += " " + strconv.Quote(step)
+	}
+	if o.Busy {
+		return fmt.Sprintf("%s asks to retry the changes of table %s later: %s", who, o.table, o.Reason)
 	}
 	verb := "fails on"
 	if o.code != "" {

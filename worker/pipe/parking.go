@@ -389,7 +389,7 @@ func (p *Parking) noteFailure(q *parked.Queue, o *Outcome) {
 	if q == p.shared || o.table != q.Table {
 		q.FailedTable = o.table
 	}
-	q.Code = o.code
+	q.Code, q.Busy = o.code, o.Busy
 	q.Step, q.Row, q.Cause = o.step, o.Key, strings.ToValidUTF8(cause[:min(len(cause), causeBytesMax)], "")
 }
 

@@ -28,6 +28,8 @@ func (p *Parking) report() {
 		case q.Cause == "":
 			catchingUp[q.Table] = true
 			f.Message = fmt.Sprintf("Changes of table %s have waited for a step, and are catching up", q.Table)
+		case q.Key == "" && q.Busy:
+			f.Fix = FixForBusyFunction
 		case q.Key == "":
 			f.Code = cmp.Or(q.Code, f.Code)
 			f.Fix = FixFor(f.Code, p.Pipeline, cmp.Or(q.FailedTable, q.Table))
@@ -71,7 +73,7 @@ func describeRenamed(q *parked.Queue, fix string) (found []connectors.Finding) {
 
 func describeQueue(q *parked.Queue) string {
 	return describeFailure(&Outcome{
-		step: q.Step, table: cmp.Or(q.FailedTable, q.Table), Key: q.Row, Reason: q.Cause, code: q.Code,
+		step: q.Step, table: cmp.Or(q.FailedTable, q.Table), Key: q.Row, Reason: q.Cause, code: q.Code, Busy: q.Busy,
 	})
 }
 

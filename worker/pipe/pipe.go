@@ -49,6 +49,8 @@ type Outcome struct {
 	// Reason of a Fail; Retriable when the same record may well pass later.
 	Reason    string
 	Retriable bool
+	// Busy is true if the function itself has asked for the retry, so the row is not at fault.
+	Busy bool
 	// RetryAfter is the shortest wait before a retry, if the function has named one.
 	RetryAfter time.Duration
 	// Key names the row of a Fail as the function got it, as in "id=4711". It is empty without a key.

@@ -16,6 +16,13 @@ func (p *Progress) Streams(s *clusterv1.StreamProgress) {
 	p.streams = s
 }
 
+// HasTables reports whether an attempt of the task has reported tables.
+func (p *Progress) HasTables() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.streams.GetTables()) > 0
+}
+
 func (p *Progress) setGap(g connectors.Gap) {
 	var gap *clusterv1.Gap
 	if g.ID != "" {

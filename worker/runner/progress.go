@@ -41,6 +41,10 @@ type Progress struct {
 	Load StepLoad
 	// Delay meters the age of changes at the task's stages.
 	Delay delay.Meter
+	// Stopped counts the changes of a sink's suspended tables.
+	Stopped atomic.Int64
+	// Deliveries are the recent deliveries to a target of events.
+	Deliveries DeliveryLog
 	// Deployed is the function that the connector's config names.
 	Deployed Deployed
 	// ends outlasts the attempts, because Kafka can lose the ledger's last entries too.
@@ -340,5 +344,6 @@ func (p *Progress) Message() *clusterv1.Progress {
 func (p *Progress) Discarded(table, last string, changes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.Deliveries.skip(table, p.hide(last), time.Now())
 	p.discards.Add(table, p.hide(last), changes, time.Now())
 }

@@ -104,6 +104,7 @@ func (c *courier) pick(ctx context.Context, r *rows, first, end int) ([]int, err
 	for i := first; i < end; i++ {
 		admitted, err := c.admit(ctx, r, i)
 		if failure := r.states[i].failure; admitted && failure != nil {
+			c.listRejection(r, blame{i, failure}, 1)
 			admitted, err = false, c.reject(ctx, r, blame{i, failure})
 		}
 		if err != nil {
@@ -310,11 +311,12 @@ func (c *courier) put(
 	}
 	c.probe(isRetry)
 	began := time.Now()
-	err := l.retry(ctx, func() error { return l.deliver(ctx) })
+	err := l.retry(ctx, func() error { return c.attempt(ctx, r, picked) })
 	if err == nil {
 		for _, i := range picked {
 			c.accept(&r.states[i])
 		}
+		c.listAccepted(r, picked)
 		return nil, nil
 	}
 	guilty := blamedRecords(err, l.records)
@@ -328,8 +330,11 @@ func (c *courier) put(
 		}
 		blames[n] = blame{picked[g.Index], &rejection{stage: deadletter.StagePut, err: g.Err}}
 		c.retrier.postpone(g.Err, isRetry, time.Since(began))
+		c.listRejection(r, blames[n], c.answerFor(g.Index).Attempts)
 	}
-	return blames, c.noteAccepted(ctx, r, picked)
+	err = c.noteAccepted(ctx, r, picked)
+	c.listAccepted(r, picked)
+	return blames, err
 }
 
 func (c *courier) accept(state *eventRow) { state.isDone, c.suspects = true, 0 }

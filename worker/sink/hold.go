@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/worker/pipe"
 )
 
 // hold takes a table out of the task's normal reading, from one offset on. A catch-up delivers these records instead.
@@ -28,6 +29,8 @@ type hold struct {
 	Failed int64  `json:"failed,omitempty"`
 	// Code is that of the error, if it has one.
 	Code connectors.Code `json:"code,omitempty"`
+	// Busy is true if the error may be no fault of the row.
+	Busy bool `json:"busy,omitempty"`
 	// Row is the key of the row that has failed, if it is known. parked.HeldRow reads it.
 	Row string `json:"row,omitempty"`
 	// Settled is only for a target of events.
@@ -49,6 +52,7 @@ type hold struct {
 	stop int64
 	// leftOutEnd follows the last message that a sender's normal reading can no longer deliver.
 	leftOutEnd int64
+	count      heldCount
 }
 
 // causeMax bounds a cause, in bytes. Errors may quote large values.
@@ -213,6 +217,7 @@ func (l *loop) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause er
 		h.target = b.Table
 	}
 	h.Code, _ = connectors.CodeOf(cause)
+	h.Busy = pipe.IsBusy(cause) || isSuspect(cause)
 	if text := l.causeText(cause); text != h.Cause || m.Offset != h.Failed {
 		h.Cause, h.Row, h.Failed, h.SinceMS = text, rowOf(cause), m.Offset, m.TimestampMS
 		l.Logger.Info("a table is suspended", "table", t.Name, "topic", m.Topic, "offset", m.Offset)

@@ -264,6 +264,7 @@ func (l *loop) taken(msgs []kafka.Fetched) {
 
 // passed notes that messages are done as soon as the target has no open transaction.
 func (l *loop) passed(msgs []kafka.Fetched) {
+	l.countHeld(msgs)
 	if l.catching {
 		return
 	}

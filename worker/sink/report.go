@@ -82,7 +82,7 @@ func (c *catalog) progressOf(t *table, at int64) *clusterv1.TableProgress {
 
 func (c *catalog) reportHolds(durable func(kafka.TopicPartition) int64) {
 	found := c.parked.findings(c.Pipeline)
-	var records int64
+	var records, stopped int64
 	since := time.Now().UnixMilli()
 	for t := range c.holding {
 		h := t.openHold()
@@ -93,12 +93,13 @@ func (c *catalog) reportHolds(durable func(kafka.TopicPartition) int64) {
 			records, since, c.stale = records+max(1, durable(t.tp)-h.Next), min(since, h.SinceMS), true
 		}
 		if h.lost || h.Cause != "" && !c.isPaused(t) {
-			found = append(found, c.findingOf(t, h))
+			found, stopped = append(found, c.findingOf(t, h)), stopped+max(1, h.count.changes)
 		}
 	}
 	slices.SortFunc(found, func(a, b connectors.Finding) int { return strings.Compare(a.Message, b.Message) })
 	c.SetFindings("suspended tables", slices.Compact(found)...)
 	c.Progress.Suspended(records, since)
+	c.Progress.Stopped.Store(stopped)
 }
 
 func (c *catalog) findingOf(t *table, h *hold) connectors.Finding {
@@ -113,6 +114,9 @@ func (c *catalog) findingOf(t *table, h *hold) connectors.Finding {
 	}
 	if contracts.WaitsForStep(f.Code) {
 		f.Message, f.Fix = cause, pipe.FixFor(f.Code, c.Pipeline, t.Name)
+		if h.Busy {
+			f.Fix = pipe.FixForBusyFunction
+		}
 		return f
 	}
 	if f.Code == connectors.CodeRowRejected {

@@ -75,6 +75,7 @@ func (r *retrier) postpone(cause error, wasRetry bool, took time.Duration) {
 // noteFailure stores why the first change of a key has failed.
 func (r *retrier) noteFailure(k *parkedKey, timeMS int64, failure *rowError) {
 	k.Row, k.Cause, k.SinceMS = failure.row, r.l.causeText(failure), timeMS
+	k.Busy = isSuspect(failure)
 	k.awaitsUser, k.retryAt = !isSuspect(failure), time.Now().Add(retryDelay.Delay(k.retries))
 	k.retries++
 	r.l.tables.parked.touch(k)

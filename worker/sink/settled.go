@@ -13,8 +13,7 @@ const (
 	// settledMax bounds the messages in a settledRows, so that a table's note fits into a Kafka message.
 	// It exceeds a sender's window. Further rows are repeated.
 	settledMax = 45_000
-	// partBits is the room for the part in a packed place.
-	partBits = 16
+	partBits   = parked.PartBits
 )
 
 // settledRows has the rows of a held table that need no delivery: the receiver has accepted them beside

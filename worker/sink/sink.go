@@ -127,6 +127,7 @@ func Run(
 		tc.Config = contract.WithPipeline(tc.Config, d.Pipeline)
 		return task.Open(ctx, tc)
 	}); err != nil {
+		findings.reportStoredTables(ctx)
 		return err
 	}
 	group, err := groupOffsets(ctx, d, admin)

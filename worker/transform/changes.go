@@ -351,7 +351,7 @@ func (c *changeCall) addResult(o *pipe.Outcome, m *kafka.Fetched, p pending, r *
 		}
 		o.RetryAfter = max(o.RetryAfter, retryAfter(r.RetryAfterMs))
 		if o.Action != pipe.Fail {
-			o.Trace = shortTrace(r.Trace)
+			o.Trace, o.Busy = shortTrace(r.Trace), r.Retriable && !r.Late
 		}
 		failed := pipe.Outcome{Reason: cmp.Or(r.Reason, "the function gave no reason"), Retriable: r.Retriable}
 		if o.Action != pipe.Fail && !r.Retriable {

@@ -124,6 +124,7 @@ func outcomesOf(results []*transformv1.Result, cutShort bool) ([]pipe.Outcome, e
 			o.Action = pipe.Drop
 		case transformv1.Action_ACTION_FAIL:
 			o.Action, o.Reason, o.Retriable, o.Trace = pipe.Fail, r.Reason, r.Retriable, shortTrace(r.Trace)
+			o.Busy = r.Retriable
 			o.RetryAfter = retryAfter(r.RetryAfterMs)
 			if o.Reason == "" {
 				o.Reason = "the function gave no reason"

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"golang.org/x/time/rate"
 
@@ -263,7 +264,9 @@ func (r *Response) Error(endpoint string) error {
 // detail is the beginning of an answer that people can read.
 func detail(r *Response) string {
 	kind := r.Header.Get("Content-Type")
-	if !strings.HasPrefix(kind, "text/plain") && !strings.Contains(kind, "json") {
+	// Some chat services label a plain answer as HTML, or not at all.
+	isPlain := utf8.Valid(r.Body) && !bytes.ContainsAny(r.Body, "<\x00")
+	if !isPlain && !strings.HasPrefix(kind, "text/plain") && !strings.Contains(kind, "json") {
 		return ""
 	}
 	const most = 200

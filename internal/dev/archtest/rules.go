@@ -136,6 +136,11 @@ var rules = []rule{
 		why:   "the pace of loads is a pure function, which a simulation runs against slow and distant sinks",
 	},
 	{
+		from:  []string{"internal/pipeline/trace"},
+		allow: []string{"std:cmp", "std:encoding/csv", "std:fmt", "std:slices", "std:strings", "internal/api"},
+		why:   "the verdicts of a trace are pure functions of the facts that internal/verify/rowtrace gathers",
+	},
+	{
 		from:  []string{"internal/pipeline/bottleneck"},
 		allow: []string{"std:cmp", "std:slices", "std:time", "internal/api"},
 		why:   "the limit of a pipeline is a pure function of its tasks' reports",

@@ -27,7 +27,7 @@ import (
 var (
 	manualFirst = []string{
 		"README.md", "getting-started.md", "functions.md", "verify.md", "pipelines.md", "steps.md", "warehouse.md",
-		"publish.md", "audit.md", "notify.md", "connectors.md", "cli.md",
+		"publish.md", "audit.md", "notify.md", "trace.md", "connectors.md", "cli.md",
 	}
 	manualLast = "cluster.md"
 )
@@ -143,7 +143,7 @@ func (r *reader) finish(ctx context.Context, t *testing.T, page string) {
 		}
 	}
 	pipelines := map[string]string{
-		"verify.md": "shop", "warehouse.md": "reports", "publish.md": "changes", "audit.md": "trail", "notify.md": "alerts",
+		"verify.md": "shop", "warehouse.md": "reports", "publish.md": "changes", "audit.md": "trail", "trace.md": "alerts",
 	}
 	if name := pipelines[page]; name != "" {
 		r.shell(ctx, t, page, "millrace pipeline delete --clean "+name)

@@ -52,6 +52,8 @@ type Key struct {
 	Cause   string   `json:"cause"`
 	SinceMS int64    `json:"since_ms"`
 	Changes []Change `json:"changes"`
+	// Busy is true if Cause may be no fault of the row.
+	Busy bool `json:"busy,omitempty"`
 }
 
 // Note returns the name of the key's note.
@@ -83,7 +85,7 @@ func QueuesOfSink(notes map[string]json.RawMessage, topics []string) (all []*Que
 // sink's notes have them.
 func HeldRow(notes map[string]json.RawMessage, topics []string, table string) (row string, sinceMS int64) {
 	for _, topic := range topics {
-		if h := openHold(notes[TableNote+topic+"/"+table]); h != nil {
+		if h := ReadSinkTable(notes, topic, table).OpenHold(); h != nil {
 			return h.Row, h.SinceMS
 		}
 	}
@@ -94,32 +96,10 @@ func HeldRow(notes map[string]json.RawMessage, topics []string, table string) (r
 func HoldsChanges(notes map[string]json.RawMessage, topics []string) bool {
 	for name, value := range notes {
 		place, isTable := strings.CutPrefix(name, TableNote)
-		if topic, _, _ := strings.Cut(place, "/"); isTable && slices.Contains(topics, topic) && openHold(value) != nil {
+		topic, _, _ := strings.Cut(place, "/")
+		if isTable && slices.Contains(topics, topic) && decodeSinkTable(value).OpenHold() != nil {
 			return true
 		}
 	}
 	return len(QueuesOfSink(notes, topics)) > 0
-}
-
-// storedHold is a part of a hold in a table's note.
-type storedHold struct {
-	Closed  bool   `json:"closed"`
-	Row     string `json:"row"`
-	SinceMS int64  `json:"since_ms"`
-}
-
-// openHold returns the open hold of a table's note, or nil.
-func openHold(value json.RawMessage) *storedHold {
-	var note struct {
-		Holds []storedHold `json:"holds"`
-	}
-	if json.Unmarshal(value, &note) != nil {
-		return nil
-	}
-	for _, h := range note.Holds {
-		if !h.Closed {
-			return &h
-		}
-	}
-	return nil
 }

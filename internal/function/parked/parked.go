@@ -50,6 +50,8 @@ type Queue struct {
 	// Code is that of the problem, if the cause is a broken contract.
 	Code             connectors.Code `json:",omitempty"`
 	SinceMS, Waiting int64
+	// Busy is true if Cause is a function's request for a retry.
+	Busy bool `json:",omitempty"`
 	// Done is the number of the last entry that has left the queue.
 	Done int64
 	// Renamed has the other names in the table's renames. Their changes wait in this queue too.

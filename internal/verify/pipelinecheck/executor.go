@@ -44,6 +44,7 @@ func Serve(l *remote.Link, own Cluster) {
 	execute(x, orderChanges, x.findChanges)
 	execute(x, orderCompare, x.compare)
 	execute(x, orderPreview, x.preview)
+	execute(x, orderTrace, x.trace)
 	serveProbes(l)
 }
 

@@ -1,0 +1,86 @@
+package pipeline
+
+import (
+	"slices"
+
+	"github.com/millrace/millrace/connectors/transform"
+	"github.com/millrace/millrace/internal/api"
+)
+
+// WhenLabel is the label of the step that evaluates a target's condition.
+const WhenLabel = "when"
+
+// TargetRoute has the connectors between one source and one target.
+type TargetRoute struct {
+	// Source and Target are names in the spec.
+	Source, Target string
+	// Hops begins with the source, and ends with the connector that delivers the changes.
+	Hops []Hop
+	// Origins is nil for a copy.
+	Origins []string
+	Feed    Feed
+	// EditedMS is the last edit of the target's steps or condition, or of a function on the route.
+	EditedMS int64
+}
+
+// Hop is a connector with the steps that it runs. A target's function is no step.
+type Hop struct {
+	Member
+	Steps    []Step
+	IsPaused bool
+}
+
+// TargetRoutes returns the route of each source to each target.
+func (p *Pipeline) TargetRoutes(c Cluster) (routes []TargetRoute, _ error) {
+	d, err := define(p.Spec)
+	if err != nil {
+		return nil, refuseSpec(err)
+	}
+	feeds := p.allFeeds(c)
+	for _, sink := range p.With(api.RoleTarget) {
+		for _, topic := range sink.inputs() {
+			chain, t := p.chainTo(sink, topic), d.target(sink.Part)
+			if at := slices.IndexFunc(chain, Member.callsTarget); at >= 0 {
+				chain = chain[:at+1]
+			}
+			r := TargetRoute{Source: chain[0].Part, Target: sink.Part, Feed: feeds[sink.Name]}
+			r.EditedMS = max(r.Feed.SelectionMS, latestEdits(c, chain[1:]...).FunctionMS)
+			if t.endpoint.Target.Events {
+				r.Origins = t.origins()
+			}
+			steps := p.Route(r.Source, r.Target)
+			if t.When != "" {
+				steps = append(steps, t.whenStep())
+			}
+			for _, m := range chain {
+				elsewhere := func(s Step) bool { return !p.runs(m, s) }
+				own := slices.DeleteFunc(slices.Clone(steps), elsewhere)
+				r.Hops = append(r.Hops, Hop{Member: m, Steps: own, IsPaused: m.State != running})
+			}
+			routes = append(routes, r)
+		}
+	}
+	return routes, nil
+}
+
+func (m Member) callsTarget() bool {
+	return m.Role == api.RoleStep && m.Config[transform.Destination] == "true"
+}
+
+// whenStep returns a step that evaluates only the target's condition.
+func (t target) whenStep() Step {
+	keys := settings{selectPrefix + "origins": "log,load,reload", selectPrefix + "when": t.When}
+	return Step{Label: WhenLabel, Keys: keys, alias: aliasSelect, owner: t.Name}
+}
+
+// runs reports whether a member of a step's route runs the step.
+func (p *Pipeline) runs(m Member, s Step) bool {
+	hasAlias := m.Config[transformsKey+"."+s.alias+".type"] != "" || m.Role == api.RoleStep && m.stepAlias() == s.alias
+	return hasAlias && p.isShared(m) == (s.owner == "")
+}
+
+// Selects reports whether the pipeline's tables and exclusions include a schema.table.
+func (p *Pipeline) Selects(table string) bool { return selection(p.Spec)(table) }
+
+// IsSum reports whether a step's sum makes a schema.table.
+func (p *Pipeline) IsSum(table string) bool { return p.inputOf(table) != table }
