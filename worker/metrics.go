@@ -46,8 +46,9 @@ var (
 	metricCommitted = obs.Gauge("millrace_task_last_commit_timestamp_seconds", "Time of the task's last commit.",
 		"connector", "task")
 	metricLag     = obs.Gauge("millrace_task_lag_records", "Records of the input that remain to be processed. Missing if unknown.", "connector", "task")
-	metricLagTime = obs.Gauge("millrace_task_lag_seconds", "Age of the oldest change that waits for a step or in a suspended table, "+
-		"or of the newest processed record if more records are waiting. Missing if unknown.", "connector", "task")
+	metricLagTime = obs.Gauge("millrace_task_lag_seconds", "Age of the oldest change that waits for a step or in a "+
+		"suspended table, or of the newest processed record if more records are waiting. Missing if unknown.",
+		"connector", "task")
 
 	metricStageChanges = obs.Counter("millrace_task_stage_changes_total",
 		"Changes that have passed a stage: read, encoded, batched and published in a source; fetched and written in a "+

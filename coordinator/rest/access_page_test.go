@@ -56,6 +56,7 @@ func TestEachRoleOnEachRoute(t *testing.T) {
 	controls := regexp.MustCompile(`/(pause|resume|restart|restart-failed|sync)$`)
 	configs := regexp.MustCompile(`^/connectors/\{connector\}(/config|/tasks|/tasks-config)?$|\{pipeline\}$|` +
 		`/functions|/code/|/cluster/(history|backup)|/records/`)
+	showsRecords := regexp.MustCompile(`/records/|/(parked|trace|deliveries)$`)
 	unused := maps.Clone(rules)
 	for _, r := range (&Server{}).routes() {
 		delete(unused, r.method+" "+r.path)
@@ -68,7 +69,7 @@ func TestEachRoleOnEachRoute(t *testing.T) {
 		expect("", slices.Contains(open, r.path))
 		reads := r.method == http.MethodGet && !strings.HasSuffix(r.path, "/backup") && !strings.HasSuffix(r.path, "/content")
 		expect("records", reads)
-		expect("read", reads && !strings.Contains(r.path, "/records/") && !strings.HasSuffix(r.path, "/parked"))
+		expect("read", reads && !showsRecords.MatchString(r.path))
 		if !reads || configs.MatchString(r.path) {
 			expect("operate", controls.MatchString(r.path))
 		}

@@ -382,7 +382,11 @@ func (o observation) idleSteps(tables []api.PipelineTable) (problems []api.Pipel
 // connectors have a problem with it. It also shows a pause of the whole pipeline.
 func (o observation) deriveTableStates(status *api.PipelineStatus) {
 	causes, waiting := map[[2]string]string{}, map[[2]string]bool{}
+	refusals := map[string]string{}
 	for _, p := range status.Problems {
+		if p.Code == string(connectors.CodeTaskRetrying) && o.End(p.Part).AsTarget().Events {
+			refusals[p.Part] = p.Message
+		}
 		if contracts.WaitsForStep(connectors.Code(p.Code)) && p.Table != "" {
 			waiting[[2]string{p.Part, p.Table}] = true
 		}
@@ -397,6 +401,9 @@ func (o observation) deriveTableStates(status *api.PipelineStatus) {
 		t := &status.Tables[i]
 		own := cmp.Or(causes[[2]string{t.Source, t.Table}], causes[[2]string{t.Target, t.Table}])
 		t.Cause = cmp.Or(t.Cause, own, causes[[2]string{t.Source}], causes[[2]string{t.Target}])
+		if t.LagMS > 0 { // changes wait for a receiver that refuses requests
+			t.Cause = cmp.Or(t.Cause, refusals[t.Target])
+		}
 		t.WholeTransactions = t.WholeTransactions && own == ""
 		o.showCopy(t)
 		switch {

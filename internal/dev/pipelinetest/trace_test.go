@@ -163,7 +163,7 @@ func TestBusyReceivers(t *testing.T) {
 	n.awaitTrace("orders", "1", "chat", api.VerdictWaiting, api.CauseOutage, "429")
 	n.awaitTrace("orders", "1", "ship", api.VerdictWaiting, api.CauseHeldTable, "429")
 	n.awaitTrace("orders", "1", "parks", api.VerdictWaiting, api.CauseStepQueue, "429")
-	n.awaitStatus("p", "degraded", "asks to retry")
+	n.awaitStatus("p", "chat: degraded", "hook: degraded", "asks to retry")
 	if status, _ := n.pipeline("status", "p").Output(); strings.Contains(string(status), "parked skip") {
 		t.Errorf("the status blames a row:\n%s", status)
 	}

@@ -16,7 +16,7 @@ var packageShards = []suite{
 			"internal/host/...": all, "internal/migrate": all, "internal/network/...": all, "internal/node": all,
 			"internal/pipeline": all, "internal/pipeline/guard": all, "internal/pipeline/rewind": all,
 			"internal/pipeline/remask": all, "internal/pipeline/spread": all,
-			"internal/pipeline/pacing": all, "internal/pipeline/bottleneck": all,
+			"internal/pipeline/pacing": all, "internal/pipeline/bottleneck": all, "internal/pipeline/trace": all,
 			"internal/telemetry/...": all, "internal/verify/contract": all, "internal/verify/derive": all,
 			"internal/verify/erase": all, "internal/verify/pairing": all, "proto/...": all, "sdk/go/...": all,
 			"connectors": all, "connectors/configdef": all, "connectors/record": all, "connectors/transform/...": all,

@@ -65,8 +65,8 @@ func (rd *reader) readStatus() {
 		}
 	}
 	for _, incident := range status.Incidents {
-		const listedMax = 10
-		hasTable := slices.Contains(incident.Tables, table) || len(incident.Tables)%listedMax == 0
+		const listedMax = 10 // an incident names no further tables
+		hasTable := slices.Contains(incident.Tables, table) || len(incident.Tables) == 0 || len(incident.Tables) >= listedMax
 		isOnRoute := incident.Part == rd.Name || incident.Part == rd.route.Source
 		if incident.Code == api.IncidentSkip && hasTable && isOnRoute {
 			rd.SkippedMS = max(rd.SkippedMS, incident.BeganUnixMS, incident.EndedUnixMS)
