@@ -22,6 +22,8 @@ type item struct {
 	body  []byte // as it stands in a request
 	// message numbers the task's messages. The records of one message share it.
 	message uint64
+	// traceparent is empty unless the record is traced.
+	traceparent string
 
 	job dispatch.Job[*item]
 	// done is true if the item is accepted, ignored or tolerated. blame is the reason of its rejection.
@@ -42,12 +44,18 @@ func (i *item) id() string {
 	return id
 }
 
+// UseTraceparents implements the worker's interface for sinks that pass on a trace context.
+func (t *task) UseTraceparents(of func(*record.Record) string) { t.traceparentOf = of }
+
 // errRows is no record's fault.
 var errRows = errors.New("value.converter must not convert messages to rows: " + rowsText)
 
 // newItem returns a record's item, which already has its result if it is not to be sent.
 func (t *task) newItem(r *record.Record) *item {
 	it := &item{place: placeOf(r), topic: r.Topic}
+	if t.traceparentOf != nil {
+		it.traceparent = t.traceparentOf(r)
+	}
 	switch {
 	case r.Value == nil && t.nulls == "ignore":
 		it.done, it.answer = true, connectors.Answer{Omitted: true, Text: NullValues + "=ignore"}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -38,6 +39,9 @@ func (t *task) send(ctx context.Context, items []*item) (*webclient.Response, er
 	h.Set(headerConnector, t.tc.Connector)
 	h.Set(headerEpoch, strconv.FormatUint(t.tc.Epoch, 10))
 	h.Set(headerRange, first.id()+"-"+strconv.FormatInt(last.offset, 10))
+	if at := slices.IndexFunc(items, func(it *item) bool { return it.traceparent != "" }); at >= 0 {
+		h.Set("Traceparent", items[at].traceparent)
+	}
 	if t.idempotency != "" {
 		h.Set(t.idempotency, t.idempotencyKey(items))
 	}

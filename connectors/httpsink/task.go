@@ -42,6 +42,9 @@ type task struct {
 	trouble  string
 	failedAt time.Time
 	warned   time.Time
+
+	// traceparentOf is nil while tracing is off.
+	traceparentOf func(*record.Record) string
 }
 
 // place is a record's in its topic.

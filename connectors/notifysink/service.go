@@ -28,6 +28,7 @@ type notice struct {
 	title, text string
 	body        string // webhook.body
 	to          string // the result of a template in mail.to
+	traceparent string // of the first traced event, or empty
 }
 
 // sender hands a notice over. Its errors are failures.
@@ -231,6 +232,9 @@ func (w *web) send(ctx context.Context, n *notice) error {
 	q := webclient.Request{Method: http.MethodPost, URL: at, Header: h, Body: body}
 	if w.name == "webhook" {
 		h.Set("Idempotency-Key", n.id)
+		if n.traceparent != "" {
+			h.Set("Traceparent", n.traceparent)
+		}
 		if w.secret != "" {
 			q.Sign = func(h http.Header, body []byte) {
 				ts := strconv.FormatInt(time.Now().Unix(), 10)

@@ -41,6 +41,9 @@ type task struct {
 
 	counts map[string]int64 // for status
 	warned map[string]time.Time
+
+	// traceparentOf is nil while tracing is off.
+	traceparentOf func(*record.Record) string
 }
 
 // item is an event to tell of.
@@ -52,6 +55,8 @@ type item struct {
 	row   int    // of the rows that its message holds
 	// partition is the record's, and may be virtual.
 	partition int32
+	// traceparent is empty unless the record is traced.
+	traceparent string
 }
 
 // Open implements connectors.SinkTask. It logs in where there is a login, and sends nothing.
@@ -204,6 +209,9 @@ func (t *task) items(ctx context.Context, records []record.Record) ([]item, erro
 		seen := marshal(e)
 		wanted, err := t.wanted(ctx, e, seen)
 		it := item{index: i, event: e, stamp: r.TimestampMS, row: row, partition: r.Partition}
+		if t.traceparentOf != nil {
+			it.traceparent = t.traceparentOf(r)
+		}
 		if err == nil && wanted && t.key != nil {
 			it.key, err = t.quietKey(ctx, seen)
 		}
@@ -329,6 +337,9 @@ func cut(text string, most int) string {
 	return text[:most] + mark
 }
 
+// UseTraceparents implements the worker's interface for sinks that pass on a trace context.
+func (t *task) UseTraceparents(of func(*record.Record) string) { t.traceparentOf = of }
+
 // compose fills the templates in. Its errors blame the content.
 func (t *task) compose(ctx context.Context, items []item) (*notice, error) {
 	m := &message{event: items[0].event, Connector: t.tc.Connector, Count: len(items)}
@@ -342,6 +353,9 @@ func (t *task) compose(ctx context.Context, items []item) (*notice, error) {
 		return nil, &failure{err: err, content: true}
 	}
 	n.id = hex.EncodeToString(id.Sum(nil)[:16])
+	for _, it := range items {
+		n.traceparent = cmp.Or(n.traceparent, it.traceparent)
+	}
 	return &n, nil
 }
 

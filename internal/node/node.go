@@ -39,6 +39,7 @@ import (
 	"github.com/millrace/millrace/internal/telemetry/loglevel"
 	"github.com/millrace/millrace/internal/telemetry/logring"
 	"github.com/millrace/millrace/internal/telemetry/obs"
+	"github.com/millrace/millrace/internal/telemetry/tracing"
 	"github.com/millrace/millrace/internal/verify/pipelinecheck"
 	"github.com/millrace/millrace/internal/verify/remote"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
@@ -120,6 +121,7 @@ func Run(ctx context.Context, o Options) error {
 	n.log = logger(v, n.levels, n.logs).With("node", n.id)
 	limitMemory(n.log)
 	releaseCodePages()
+	defer tracing.Start(ctx, n.id, n.version, n.log.With("component", "tracing"))()
 	n.crash = crashes(v.String(config.NodeData), n.log)
 	if n.tls, err = loadSecurity(v, n.log.With("component", "tls")); err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/function/workload"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/tracing"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -59,7 +60,7 @@ func (h *inputHasher) hash(digest string, m *kafka.Fetched) (_ finished.Input, o
 	if m.LogPosition != 0 || m.Offset >= 0 { // as in a change's id; a load may group its rows differently
 		text = binary.AppendUvarint(text, m.LogPosition+uint64(m.Part))
 	}
-	text = appendHeaders(text, m.Headers)
+	text = appendHeaders(text, tableevent.Without(m.Headers, tracing.Header)) // each task samples anew
 	for i := range changes {
 		text = appendChange(text, &changes[i])
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/tracing"
 )
 
 // Difference is a field in which two versions' outcomes for one record differ.
@@ -109,10 +110,13 @@ func (d *differ) message(a, b *kafka.Message) {
 	}
 	d.bytes("key", "key.", a.Key, b.Key)
 	d.bytes("value", "", a.Value, b.Value)
-	if slices.EqualFunc(a.Headers, b.Headers, func(x, y kafka.Header) bool { return x.Key == y.Key && bytes.Equal(x.Value, y.Value) }) {
+	first, second := tableevent.Without(a.Headers, tracing.Header), tableevent.Without(b.Headers, tracing.Header)
+	if slices.EqualFunc(first, second, func(x, y kafka.Header) bool {
+		return x.Key == y.Key && bytes.Equal(x.Value, y.Value)
+	}) {
 		return
 	}
-	x, y := headers(a.Headers), headers(b.Headers)
+	x, y := headers(first), headers(second)
 	before := len(d.found)
 	for _, name := range slices.Sorted(maps.Keys(x)) {
 		if v, ok := y[name]; !ok {

@@ -1,6 +1,7 @@
 package pipe
 
 import (
+	"bytes"
 	"context"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/tracing"
 )
 
 // exposure is a watched value in a result.
@@ -40,7 +42,7 @@ func (f *exposureFinder) isSurelyClean(m *kafka.Fetched, o *Outcome, watches []s
 		if _, isDraft := convert.ViewOf(o.Records[i].Draft); !isDraft {
 			return false
 		}
-		f.texts = appendUserTexts(f.texts, &o.Records[i])
+		f.texts = appendUserTexts(f.texts, &o.Records[i], m)
 	}
 	// If each row has one result, only that result can have its values.
 	size := given.Len()
@@ -110,7 +112,7 @@ func (f *exposureFinder) find(m *kafka.Fetched, o *Outcome, watches []stepWatch)
 		if err != nil {
 			texts = append(texts, x.Value)
 		}
-		texts = appendUserTexts(texts, x)
+		texts = appendUserTexts(texts, x, m)
 	}
 	for i := range given.Changes {
 		results := f.resultsOf(given.Changes, i)
@@ -123,12 +125,17 @@ func (f *exposureFinder) find(m *kafka.Fetched, o *Outcome, watches []stepWatch)
 	return nil, nil
 }
 
-// appendUserTexts appends a message's key, and the headers that can have a user's data.
-func appendUserTexts(texts [][]byte, m *kafka.Message) [][]byte {
+// appendUserTexts appends a message's key, and the headers that can have a user's data. The
+// input's trace context has none, but its random digits could match a value.
+func appendUserTexts(texts [][]byte, m *kafka.Message, input *kafka.Fetched) [][]byte {
+	traceparent, _ := tableevent.Value(input.Headers, tracing.Header)
 	if m.Key != nil {
 		texts = append(texts, m.Key)
 	}
 	for _, h := range m.Headers {
+		if h.Key == tracing.Header && bytes.Equal(h.Value, traceparent) {
+			continue
+		}
 		isOwn := h.Key == tableevent.StreamHeader || slices.Contains(originHeaders, h.Key)
 		if !isOwn || h.Key == tableevent.ContextHeader {
 			texts = append(texts, h.Value)

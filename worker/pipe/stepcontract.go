@@ -54,7 +54,7 @@ func (c *crew) screen(ctx context.Context, in []kafka.Fetched) (map[int]Outcome,
 
 // applyChecked is ApplyToRows with the part of the contract that needs the results.
 func (c *crew) applyChecked(ctx context.Context, f Function, in []kafka.Fetched) ([]Outcome, error) {
-	out, err := ApplyToRows(ctx, f, in)
+	out, err := c.applyTraced(ctx, f, in)
 	c.locateFailures(in, out)
 	if err == nil && len(out) == len(in) {
 		err = c.learnFrom(ctx, f, in)

@@ -17,11 +17,13 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/hosting"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline/pacing"
 	"github.com/millrace/millrace/internal/pipeline/remask"
+	"github.com/millrace/millrace/internal/telemetry/tracing"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/deadletter"
 )
@@ -287,6 +289,10 @@ func (t *Topics) Fits(ctx context.Context, m *kafka.Message, compression string)
 	}
 	if over, err := kafka.Exceeds(m, compression, limit); err != nil || !over {
 		return err
+	}
+	if tracing.Traceparent(m.Headers) != "" { // sampling must not decide whether a change fits
+		m.Headers = tableevent.Without(m.Headers, tracing.Header)
+		return t.Fits(ctx, m, compression)
 	}
 	return fmt.Errorf("%w: it has %d bytes, but max.message.bytes of topic %s is %d. Raise that (topic.creation.default.max.message.bytes for new topics), or write smaller messages", kafka.ErrTooLarge, size, m.Topic, limit)
 }

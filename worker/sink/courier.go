@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/tracing"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
 )
@@ -365,6 +366,7 @@ func (c *courier) noteAccepted(ctx context.Context, r *rows, picked []int) error
 	}
 	for n, i := range picked {
 		if accepted(n) {
+			c.l.traces.End(r.records[i:i+1], tracing.Delivered)
 			c.accept(&r.states[i])
 		}
 	}

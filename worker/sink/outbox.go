@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/tracing"
 	"github.com/millrace/millrace/worker/pipe"
 )
 
@@ -135,7 +136,8 @@ func (o *outbox) send(ctx context.Context) error {
 			end = b.rows.unread[i].at
 		}
 		if end > b.sent {
-			records, _ := b.rows.of(b.sent, end-b.sent)
+			records, from := b.rows.of(b.sent, end-b.sent)
+			o.l.traces.Begin(records, from)
 			b.sent += b.rows.countWhole(b.sent, end, o.task.SendAhead(records, tolerant))
 		}
 		b.stopped = b.sent < len(b.msgs)
@@ -164,7 +166,8 @@ func (o *outbox) sendAdmitted(ctx context.Context, b *sentBatch) error {
 		if err != nil || len(picked) > 0 && (o.yields || l.courier.retrier.claimsTurn()) {
 			return err
 		}
-		records, _ := b.rows.subset(picked, l.partitionFor)
+		records, from := b.rows.subset(picked, l.partitionFor)
+		l.traces.Begin(records, from)
 		l.courier.probe(false)
 		if n := o.task.SendAhead(records, false); n < len(picked) {
 			last = picked[n]
@@ -186,6 +189,7 @@ func (o *outbox) recall(ctx context.Context) (accepted func(*record.Record) bool
 		for i, end := b.rows.span(b.next, min(b.sent+1, len(b.msgs))-b.next); i < end; i++ {
 			if accepted(&b.rows.records[i]) {
 				o.l.courier.accept(&b.rows.states[i])
+				o.l.traces.End(b.rows.records[i:i+1], tracing.Delivered)
 			}
 		}
 		b.sent, b.stopped = b.next, false

@@ -305,9 +305,9 @@ type partCommitter interface {
 	AllowCommits(after map[connectors.TopicPartition][]int64)
 }
 
-// deliver writes the batch to the target. If ctx has ended meanwhile, another worker may own the task, so it does no
-// more.
-func (l *loop) deliver(ctx context.Context) error {
+// putAndFlush writes the batch to the target. If ctx has ended meanwhile, another worker may own the task, so it does
+// no more.
+func (l *loop) putAndFlush(ctx context.Context) error {
 	if len(l.records) > 0 {
 		l.unmarkProven()
 		leave := l.Live.Call(runner.WaitPut)

@@ -35,6 +35,7 @@ import (
 	"github.com/millrace/millrace/internal/format/padding"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/telemetry/tracing"
 	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
@@ -156,6 +157,8 @@ func Run(
 	}
 	l.saved, l.requests.saved, l.spreading = saved, saved, spreading
 	l.open.reset()
+	l.startTracing(function)
+	defer l.traces.Close()
 	defer l.close()
 	if hasCourier {
 		if err := l.useCourier(ctx); err != nil {
@@ -235,6 +238,8 @@ func StepDeps(d runner.Deps) runner.Deps {
 
 type loop struct {
 	runner.Deps
+	traces *tracing.Sink // nil while tracing is off
+
 	task     connectors.SinkTask
 	joins    bool         // the task is a connectors.Member and stores the group's offsets itself
 	function *pipe.Inline // nil: there is none

@@ -27,6 +27,8 @@ type bundle struct {
 	positions []uint64
 	// changes has the commit times of the batch's changes.
 	changes delay.Changes
+	// sampled counts the traces that the batch has started.
+	sampled int
 }
 
 // write lets f append to memory of the bundle, and returns what f has appended.

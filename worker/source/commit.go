@@ -29,6 +29,7 @@ func (l *loop) commit(ctx context.Context) error {
 	}
 	l.Progress.Committed(l.records, l.bytes)
 	l.Progress.Delay.Observe(delay.Published, l.changes, time.Now())
+	l.traces.Commit(l.sampled)
 	l.Progress.Newest(l.newest)
 	l.Progress.Used(l.used...)
 	if len(l.offsets) > 0 {

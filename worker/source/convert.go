@@ -26,7 +26,7 @@ func (l *loop) convert(ctx context.Context, batch *connectors.Batch) (*bundle, e
 	b.more, b.done, b.marks = batch.Offsets, batch.Durable, 0
 	b.changes = changesOf(batch.Records)
 	l.Progress.Delay.Observe(delay.Read, b.changes, time.Now())
-	b.positions = b.positions[:0]
+	b.positions, b.sampled = b.positions[:0], 0
 	l.lostLog.mark(b, l.Settings.Stream)
 	l.keysChanges, l.keysLoads = l.function.NeedsKeys()
 	var err error
@@ -125,6 +125,23 @@ func (l *loop) transform(ctx context.Context, b *bundle, r *record.Record) (bool
 	return keep, err
 }
 
+// sample may start a trace with the message of a record.
+func (l *loop) sample(b *bundle, m *kafka.Message, r *record.Record) {
+	if l.traces == nil || r.Value == nil || l.stream != nil && !l.stream.takes() {
+		return
+	}
+	var commitMS int64
+	if change, _ := r.Value.(*record.ChangeEvent); change != nil {
+		if change.Source.Snapshot {
+			return
+		}
+		commitMS = change.Source.TimeMS
+	}
+	if l.traces.Sample(m, commitMS) {
+		b.sampled++
+	}
+}
+
 // add converts a record into a bundle's next message.
 func (l *loop) add(ctx context.Context, b *bundle, r *record.Record) error {
 	l.supersedeOversized(b, r)
@@ -167,6 +184,7 @@ func (l *loop) add(ctx context.Context, b *bundle, r *record.Record) error {
 	if err := l.route(ctx, &m); err != nil {
 		return err
 	}
+	l.sample(b, &m, r)
 	if err := l.topics.Fits(ctx, &m, l.Settings.Compression); err != nil {
 		if change := l.oversizedChange(r); change != nil && errors.Is(err, kafka.ErrTooLarge) {
 			return l.addOversized(ctx, b, r, change, err)

@@ -79,6 +79,7 @@ func (l *loop) addGroup(ctx context.Context, b *bundle, records []record.Record)
 		if err := l.route(ctx, &m); err != nil {
 			return err
 		}
+		l.sample(b, &m, r)
 		err = l.topics.Fits(ctx, &m, l.Settings.Compression)
 	}
 	if err != nil { // a row of them is to blame: alone, each is taken or refused

@@ -25,6 +25,7 @@ import (
 	"github.com/millrace/millrace/internal/kafka/ledger"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/telemetry/delay"
+	"github.com/millrace/millrace/internal/telemetry/tracing"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -163,6 +164,8 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 		bundles:  make(chan *bundle, bundlesMax),
 		blocks:   make(chan []byte, max(1, d.Settings.MaxBytes/blockSize)),
 	}
+	l.traces = tracing.NewSource(tracing.Task{Pipeline: d.Pipeline, Connector: d.Connector})
+	defer l.traces.Close()
 	l.input, err = withContexts(ctx, d, task, stored)
 	if err != nil {
 		return err
@@ -215,6 +218,10 @@ const (
 
 type loop struct {
 	runner.Deps
+	// traces is nil while tracing is off. sampled counts its messages in the open transaction.
+	traces  *tracing.Source
+	sampled int
+
 	task      connectors.SourceTask
 	input     poller        // gives the batches of task
 	function  *pipe.Inline  // nil: there is none

@@ -59,7 +59,7 @@ func (l *loop) begin(ctx context.Context) error {
 func (l *loop) gather(ctx context.Context, b *bundle, in <-chan *bundle) (whole bool, err error) {
 	l.last, l.taken, l.records, l.bytes, l.newest, l.used = nil, 0, 0, 0, 0, l.used[:0]
 	l.offsets, l.notes, l.after = map[string]connectors.Offset{}, map[string]connectors.Offset{}, nil
-	l.changes = delay.Changes{}
+	l.changes, l.sampled = delay.Changes{}, 0
 	began := time.Now()
 	var linger <-chan time.Time
 	if l.Settings.Linger > 0 {
@@ -174,6 +174,7 @@ func (l *loop) take(ctx context.Context, b *bundle) error {
 		l.notes[string(key)] = note
 	}
 	l.taken++
+	l.sampled += b.sampled
 	l.changes.Merge(b.changes)
 	l.Progress.Delay.Observe(delay.Batched, b.changes, time.Now())
 	l.newest = max(l.newest, b.newest)

@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/tracing"
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 	"github.com/millrace/millrace/worker/pipe"
 )
@@ -229,7 +230,7 @@ func (c *changeCall) addChange(m *kafka.Fetched, p *pending, nth int) (err error
 		if sent.Group, err = c.groupOf(m, p, sample); err != nil {
 			return err
 		}
-		sent.Id = c.ids.of(m, p.Change, nth)
+		sent.Id, sent.Traceparent = c.ids.of(m, p.Change, nth), tracing.Traceparent(m.Headers)
 	}
 	if !sample {
 		sent.Origin = p.Origin()

@@ -38,6 +38,7 @@ func (k *packer) pack(c *changeCall) *transformv1.PackedChanges {
 	}
 	out.Shapes, out.Groups, out.CommitTimesMs = out.Shapes[:0], out.Groups[:0], out.CommitTimesMs[:0]
 	out.Contexts, out.ContextIndexes, out.ShapesKept = nil, nil, uint32(len(k.shapes))
+	out.Traceparents = nil
 	values, ends, nulls := out.Values[:0], out.Ends[:0], out.Nulls[:0]
 	endValue := func(isNull byte) { ends, nulls = append(ends, uint32(len(values))), append(nulls, isNull) }
 	for _, p := range c.pending {
@@ -49,6 +50,12 @@ func (k *packer) pack(c *changeCall) *transformv1.PackedChanges {
 		out.CommitTimesMs = append(out.CommitTimesMs, x.CommitTimeMs)
 		if len(x.Context) > 0 {
 			addContext(out, x.Context, p.sent, len(c.batch.Changes))
+		}
+		if x.Traceparent != "" {
+			if out.Traceparents == nil {
+				out.Traceparents = make([]string, len(c.batch.Changes))
+			}
+			out.Traceparents[p.sent] = x.Traceparent
 		}
 		values = append(values, x.Id...)
 		endValue(0)

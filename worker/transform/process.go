@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/millrace/millrace/internal/telemetry/tracing"
 	"github.com/millrace/millrace/worker/plugin"
 )
 
@@ -36,8 +37,8 @@ type Dialer interface {
 // startProcess starts Command in Dir on this worker, and waits until it answers.
 func startProcess(ctx context.Context, o *Options, meter func(plugin.Metered)) (*plugin.Process, error) {
 	return plugin.Start(ctx, plugin.Options{
-		Command: o.Command, Dir: o.Dir, Env: o.Env, Ready: describes, StartTimeout: o.StartTimeout,
-		Limits: o.Limits, Private: o.Private, Meter: meter, Logger: o.Logger,
+		Command: o.Command, Dir: o.Dir, Env: tracing.FunctionEnv(o.Env), Ready: describes,
+		StartTimeout: o.StartTimeout, Limits: o.Limits, Private: o.Private, Meter: meter, Logger: o.Logger,
 	})
 }
 

@@ -1,6 +1,7 @@
 package transform
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,6 +78,7 @@ func (c *changeCall) addTransaction(o *pipe.Outcome, m *kafka.Fetched, index int
 	for _, x := range c.batch.Changes[firstSent:] {
 		x.Group = uint32(index)
 		t.Id, t.CommitTimeMs, t.Changes = x.Transaction, max(t.CommitTimeMs, x.CommitTimeMs), t.Changes+1
+		t.Traceparent = cmp.Or(t.Traceparent, x.Traceparent)
 		if len(x.Context) > 0 {
 			t.Context = x.Context
 		}

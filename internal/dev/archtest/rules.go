@@ -167,6 +167,11 @@ var rules = []rule{
 		why:   "internal leaves serve both roles and belong to neither",
 	},
 	{
+		from: []string{"..."}, except: []string{"internal/telemetry/tracing", "internal/dev/..."},
+		deny: []string{"other:go.opentelemetry.io/..."},
+		why:  "one package knows OpenTelemetry, so that connectors and SDKs do not depend on it",
+	},
+	{
 		from: []string{"..."}, except: slices.Concat([]string{command}, assembly), deny: slices.Concat(assembly, []string{"connectors/all"}),
 		why: "assembly packages put everything together: only main and tests import them, or everything would import everything",
 	},

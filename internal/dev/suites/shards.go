@@ -311,7 +311,7 @@ var pipelineShards = []suite{
 			pipelinetest: `
 				TestFunctionsAndEvents TestFunctionOnFleet TestFunctionTargetBacklog TestSlowStep TestRepeatedCalls
 				TestPlannedCallsAreTheRealOnes TestQueuedChangesArrive TestParkedRowsOfFunctionTarget
-				TestPlannedStopsRepeatNoCall`,
+				TestPlannedStopsRepeatNoCall TestTraceOfChange TestTracesOfBacklog`,
 		},
 	},
 	{
