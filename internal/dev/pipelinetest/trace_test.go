@@ -247,3 +247,55 @@ func TestQueuesDown(t *testing.T) {
 	requireDown()
 	n.logOutput("trace", "p", "orders", "1")
 }
+
+const droppingHandler = `
+import urllib.request
+from millrace import ConfigKey, on_change
+
+@on_change(name="pay", config=[ConfigKey("url", required=True)])
+def handle(change, config):
+    if change.row["id"] == 3:
+        return None
+    if change.row["id"] == 4:
+        raise ValueError("no account")
+    urllib.request.urlopen(config["url"]).close()
+    return change
+`
+
+// TestTraceThroughSteps follows the rows of two sources through a function with side effects.
+func TestTraceThroughSteps(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	eu, us, n := sourceServer(t, "postgres")(t), sourceServer(t, "mariadb")(t), startNode(t)
+	var calls atomic.Int64
+	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { calls.Add(1) }))
+	t.Cleanup(service.Close)
+	n.deployPythonText("pay", droppingHandler, service.URL)
+	for _, source := range []*database{eu, us} {
+		execute(t, source.db, "CREATE TABLE orders (id int PRIMARY KEY, status text)")
+		execute(t, source.db, "CREATE TABLE people (name varchar(20) PRIMARY KEY, age text)")
+	}
+	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{name: eu, url: %q}, {name: us, url: %q}],
+		steps: [{tables: [people], mapping: "int(row.age) > 17", on_error: park}],
+		targets: [{name: hook, %s, steps: [{function: pay, tables: [orders], on_error: park}]}]}`,
+		eu.url(), us.url(), rejectingEndpoint(0, "")(n).keys))
+	n.wait("p")
+	execute(t, eu.db, "INSERT INTO orders VALUES (2, 'a'), (3, 'b'), (4, 'c'); UPDATE orders SET status = 'd'")
+	execute(t, eu.db, "INSERT INTO people VALUES ('ann', 'old')")
+	execute(t, us.db, "INSERT INTO orders VALUES (7, 'a'), (4, 'b'), (8, 'c')")
+	execute(t, us.db, "INSERT INTO people VALUES ('Bob', '30')")
+	n.awaitTrace("orders", "2", "hook", api.VerdictDelivered, "", "200 OK")
+	n.awaitTrace("orders", "3", "hook", api.VerdictUnknown, "", "not declared deterministic")
+	n.awaitTrace("orders", "4", "hook", api.VerdictRejected, api.CauseStep, "step 1 of hook fails on id=4")
+	n.awaitTrace("people", "ann", "hook", api.VerdictRejected, api.CauseStep, "step 1 fails")
+	n.awaitTrace(us.name+".orders", "4", "hook", api.VerdictRejected, api.CauseStep, "no account")
+	n.awaitTrace(us.name+".orders", "8", "hook", api.VerdictDelivered, "", "200 OK")
+	n.awaitTrace(us.name+".people", "bob", "hook", api.VerdictDelivered, "", "200 OK") // the collation ignores case
+	before := calls.Load()
+	n.prints("hook absent", "trace", "p", "orders", "2", "--source", "us")
+	n.logOutput("trace", "p", "orders", "2")
+	n.logOutput("trace", "p", "orders", "4")
+	if after := calls.Load(); after != before {
+		t.Errorf("the traces have called the function %d times", after-before)
+	}
+}

@@ -320,7 +320,7 @@ var pipelineShards = []suite{
 			TestEventTargets TestPluginAndKafkaTargets TestNotifications
 			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
 			TestTruncationInAllPartitions TestKeyOfSharedStep TestURLsArriveAsWritten
-			TestTraceMissingRow TestTraceUnsentMail TestBusyReceivers TestQueuesDown
+			TestTraceMissingRow TestTraceUnsentMail TestTraceThroughSteps TestBusyReceivers TestQueuesDown
 			TestRejectedRows TestManyRejectedRows TestSkipForOneTarget TestCopyLacksSkippedChange`},
 	},
 	{

@@ -166,7 +166,7 @@ func (r *row) readQueues(ctx context.Context, hop pipeline.Hop, withChanges bool
 			w.Row = q.Row
 		}
 		if q.Cause != "" {
-			w.Cause = describeQueue(q)
+			w.Cause = describeQueue(hop, q)
 		}
 		indexes[q.QueueID], waits = len(waits), append(waits, w)
 	}
@@ -190,8 +190,11 @@ func (r *row) readQueues(ctx context.Context, hop pipeline.Hop, withChanges bool
 	})
 }
 
-func describeQueue(q *parked.Queue) string {
-	step := cmp.Or(strings.Replace(q.Step, "step", "step ", 1), "a step")
+func describeQueue(hop pipeline.Hop, q *parked.Queue) string {
+	step := cmp.Or(strings.Replace(q.Step, "step", "step ", 1), "the function")
+	if q.Step == "" && len(hop.Steps) > 0 { // a connector's only step has no alias
+		step = hop.Steps[0].Label
+	}
 	if q.Busy {
 		return step + " asks for a retry: " + q.Cause
 	}
