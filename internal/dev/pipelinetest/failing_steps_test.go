@@ -50,15 +50,17 @@ func TestFailingSteps(t *testing.T) {
 		INSERT INTO orders VALUES (1)`)
 	awaitRows(t, tg.sql, "SELECT id, age FROM people UNION ALL SELECT id, age FROM pets UNION ALL SELECT id, age FROM toys",
 		"1 1", "2 2", "2 21")
-	n.awaitStatus("p", "row id=2 of table public.pets", "public.pets copy: suspended", "row id=1 of table public.orders",
-		"the service is down", "The function fails on", "public.orders copy: streaming")
+	n.awaitStatus("p", "row id=2 of table public.pets", "public.pets copy: suspended",
+		"The function asks to retry the changes of table public.orders", "the service is down",
+		"public.orders copy: streaming")
 	n.Kill()
 	n.start()
-	n.awaitStatus("p", "public.orders ship: suspended", "millrace pipeline parked skip --target ship p public.orders")
+	n.awaitStatus("p", "public.orders ship: suspended", "check the service that the function calls")
 	output(t, n.pipeline("parked", "skip", "--target", "ship", "p", "public.orders"))
 	n.awaitStatus("p", "public.orders ship: streaming", "public.orders for target ship: row id=1")
 	execute(t, source.db, "INSERT INTO orders VALUES (2)")
-	n.awaitStatus("p", "row id=2 of table public.orders")
+	n.awaitStatus("p", "public.orders ship: suspended")
+	n.awaitTrace("orders", "2", "ship", api.VerdictWaiting, api.CauseHeldTable, "the service is down")
 	shipped.setDown(false)
 	n.awaitStatus("p", "public.orders ship: streaming", "public.pets ship: suspended")
 	ofSink := func(row string) bool { return strings.HasPrefix(row, "a step of ship") }
