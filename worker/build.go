@@ -62,6 +62,7 @@ func (w *Worker) task(
 		Turns:        w.turns,
 		Voids:        a.VoidOffsets,
 		Functions:    w.opts.Functions,
+		FailedInputs: w.opts.FailedInputs,
 		StateDir:     w.opts.CodeDir + "-state",
 		Faults:       w.opts.Faults,
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace/millrace/internal/auth/tlsfile"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/failed"
 	"github.com/millrace/millrace/internal/function/hosting"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/clusterclient"
@@ -49,6 +50,8 @@ type Options struct {
 	CodeMax int64
 	// Functions is what functions may do on this node.
 	Functions runner.FunctionRights
+	// FailedInputs gets the inputs on which functions fail. It may be nil.
+	FailedInputs *failed.Store
 	// Instances, if set, accepts other workers' requests for instances of functions. Run closes it.
 	Instances net.Listener
 	// InstancesMax limits the instances of functions with auto. With 0, the cores decide.

@@ -31,6 +31,7 @@ import (
 	"github.com/millrace/millrace/internal/auth/login"
 	"github.com/millrace/millrace/internal/auth/sso"
 	"github.com/millrace/millrace/internal/auth/tlsfile"
+	"github.com/millrace/millrace/internal/function/failed"
 	"github.com/millrace/millrace/internal/network/httpclient"
 	"github.com/millrace/millrace/internal/telemetry/loglevel"
 	"github.com/millrace/millrace/internal/telemetry/logring"
@@ -56,6 +57,8 @@ type Options struct {
 	// NodeID is this node's, and Logs are the last log lines of the connectors that it has to do with.
 	NodeID string
 	Logs   *logring.Ring
+	// FailedInputs has the inputs on which this node's functions have failed. It may be nil.
+	FailedInputs *failed.Store
 	// Nodes returns the other nodes.
 	Nodes func(ctx context.Context) ([]Node, error)
 	// Identify asks which node answers at a cluster address.

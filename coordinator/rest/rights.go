@@ -46,6 +46,9 @@ var rules = func() map[string]rule {
 		/connectors/{connector}/restart /connectors/{connector}/tasks/{task}/restart`)
 	// Backups and code can contain secrets.
 	add(rule{login.Administer, false}, http.MethodGet, `~/cluster/backup ~/code/{digest}/content`)
+	// A function's input has the values that it or a later step masks.
+	add(rule{login.Administer, false}, http.MethodGet,
+		`~/pipelines/{pipeline}/failed-inputs ~/node/failed-inputs/{connector}`)
 	return out
 }()
 

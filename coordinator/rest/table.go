@@ -131,6 +131,7 @@ func (s *Server) routes() []route {
 	list = append(list, recordRoutes()...)
 	list = append(list, pageRoutes()...)
 	list = append(list, historyRoutes()...)
+	list = append(list, failedInputRoutes()...)
 	list = append(list, sourceRoutes()...)
 	list = append(list, comparisonRoutes()...)
 	list = append(list, operationRoutes()...)

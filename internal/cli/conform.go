@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"os"
 	"strconv"
@@ -29,9 +30,9 @@ type conformFlags struct {
 func functionTestCommand(c *client) *cobra.Command {
 	f := &conformFlags{}
 	cmd := &cobra.Command{
-		Use: "test COMMAND|ADDRESS", Short: "Run the conformance kit against a function", Args: cobra.ExactArgs(1),
-		Long:    "Test a function in any language against the contract transform.v1. Give its command line,\nwhich starts as on a worker, or the address of a running function, host:port or\nunix:///path. No cluster is needed. The function may reject any record of the test kit with\na reason; --samples are values that it must accept.\nExit code: 0 if the function follows all rules, 1 if it breaks one.",
-		Example: "  millrace function test ./mask --config columns=email --samples orders.jsonl\n  millrace function test 'python3 mask.py' --refuse columns=\n  millrace function test localhost:9000",
+		Use: "test FOLDER|COMMAND|ADDRESS", Short: "Run the conformance kit against a function", Args: cobra.ExactArgs(1),
+		Long:    "Test a function in any language against the contract transform.v1. Give its folder, its command line,\nwhich starts as on a worker, or the address of a running function, host:port or\nunix:///path. No cluster is needed. The function may reject any record of the test kit with\na reason; --samples are values that it must accept.\nExit code: 0 if the function follows all rules, 1 if it breaks one.",
+		Example: "  millrace function test .\n  millrace function test ./mask --config columns=email --samples orders.jsonl\n  millrace function test 'python3 mask.py' --refuse columns=\n  millrace function test localhost:9000",
 		RunE:    func(cmd *cobra.Command, args []string) error { return c.conform(cmd, f, args[0]) },
 	}
 	cmd.Flags().StringToStringVar(&f.config, "config", nil, "Settings of the function, as NAME=VALUE.")
@@ -55,6 +56,18 @@ func (c *client) conform(cmd *cobra.Command, f *conformFlags, target string) err
 	}
 	if isAddress(command) {
 		o.Addresses = []string{target}
+	} else if info, err := os.Stat(target); err == nil && info.IsDir() {
+		p, err := findProject(cmd.Context(), target, "", "", "")
+		if err != nil {
+			return err
+		}
+		defer p.close()
+		if printed, err := p.make(cmd.Context()); err != nil {
+			return fault.New(fault.Invalid, "cannot build the folder %s: %v\n%s", target, err, printed)
+		}
+		o.Command, o.Dir, o.Env = p.command(), p.home, map[string]string{}
+		maps.Copy(o.Env, p.env)
+		maps.Copy(o.Env, f.env)
 	} else {
 		o.Command = command
 		if o.Dir, err = os.Getwd(); err != nil { // so that ./function and its files are found
@@ -99,6 +112,10 @@ func (c *client) conform(cmd *cobra.Command, f *conformFlags, target string) err
 	}
 	if !kept {
 		return fmt.Errorf("the function %s breaks the contract", target)
+	}
+	if !c.json && f.samples == "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "The rules check the protocol, and let the handler fail on their invented rows. "+
+			"To check its logic, give --samples, or use millrace function dev.")
 	}
 	return nil
 }

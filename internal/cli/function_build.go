@@ -23,9 +23,7 @@ func (d *deployment) build(cmd *cobra.Command, c *client, settings map[string]st
 		return nil, err
 	}
 	o := bundle.Options{Dir: d.dir, Handler: d.handler, SDKs: sdk.Files, Log: cmd.ErrOrStderr(), Reinstall: d.reinstall}
-	if cache, err := os.UserCacheDir(); err == nil {
-		o.Cache = filepath.Join(cache, "millrace", "dependencies")
-	}
+	o.Cache = dependencyCache()
 	for _, n := range cluster.Nodes {
 		if n.Worker && n.Alive {
 			o.Workers = append(o.Workers, n.Labels)

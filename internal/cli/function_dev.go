@@ -33,6 +33,8 @@ import (
 type devFlags struct {
 	topic, from, samples, build string
 	pipeline, table, step       string
+	rowKey, handler, event      string
+	repeatsFailures, savesTests bool
 	last                        int
 	once, all                   bool
 	config, env                 map[string]string
@@ -56,8 +58,11 @@ func functionDevCommand(c *client) *cobra.Command {
 			"nothing: no output topic, no offsets. When a source file changes, it builds and restarts the\n" +
 			"function, and runs the last records again. If that fails, the previous build stays in use.\n" +
 			"For functions in Go, Python and TypeScript it finds the build and start commands itself; for\n" +
-			"others set --build and COMMAND.",
-		Example: "  millrace function dev --pipeline shop --table customers\n" +
+			"others set --build and COMMAND. Without an installed SDK, it builds the folder as deploy does.\n" +
+			"With --failed, it runs the changes on which a pipeline's function has failed, with that\n" +
+			"function's settings. The handler's own side effects do happen.",
+		Example: "  millrace function dev --pipeline shop --failed --save-test\n" +
+			"  millrace function dev --pipeline shop --table customers\n" +
 			"  millrace function dev --topic shop.shop.orders --last 5\n" +
 			"  millrace function dev --samples samples.jsonl --config column=phone\n" +
 			"  millrace function dev --samples samples.jsonl --build 'cargo build' target/debug/mask",
@@ -68,7 +73,13 @@ func functionDevCommand(c *client) *cobra.Command {
 	p.StringVar(&f.table, "table", "", "With --pipeline: the table to read, as table or schema.table.")
 	p.StringVar(&f.step, "step", "",
 		"With --pipeline: the step to replace, as a function's name or 'step 2'. Empty: the pipeline's function.")
-	cmd.MarkFlagsRequiredTogether("pipeline", "table")
+	p.BoolVar(&f.repeatsFailures, "failed", false,
+		"With --pipeline: run the changes on which the function has failed, instead of a table's first rows.")
+	p.StringVar(&f.rowKey, "row-key", "", "With --failed: only the row or transaction with this key, such as id=17.")
+	p.BoolVar(&f.savesTests, "save-test", false, "With --failed: save each change as a unit test, and stop as with --once.")
+	p.StringVar(&f.handler, "handler", "", "A handler(event, context) to run, such as index.handler. Empty: the deployed one.")
+	p.StringVar(&f.event, "event", "", "With --handler: the trigger for which it was written, lambda-kafka or fc-dts.")
+	cmd.MarkFlagsRequiredTogether("handler", "event")
 	p.StringVar(&f.topic, "topic", "", "Topic to read.")
 	p.IntVar(&f.last, "last", lastFew, "Number of existing records to start with; 0: only new records.")
 	p.StringVar(&f.from, "from", "", "Start position instead of --last: an offset (0: the oldest record), a time (2026-01-31T12:00:00Z), or an age (2h).")
@@ -99,30 +110,50 @@ type devSession struct {
 	failed int
 	// destination is true if the function is a pipeline's target.
 	destination bool
+	// dir is the current folder.
+	dir string
+	// process is fn without its trigger, and failures are the inputs of --failed.
+	process  *transform.Function
+	failures []failure
+}
+
+// check refuses flags that do not fit together.
+func (f *devFlags) check() error {
+	inputs := slices.DeleteFunc([]string{f.pipeline, f.topic, f.samples}, func(s string) bool { return s == "" })
+	switch {
+	case len(inputs) != 1 || (f.pipeline != "") != (f.table != "" || f.repeatsFailures):
+		return fault.New(fault.Invalid,
+			"name the input: --pipeline NAME with --table NAME or --failed, --topic NAME, or --samples FILE")
+	case !f.repeatsFailures && (f.savesTests || f.rowKey != ""):
+		return fault.New(fault.Invalid, "--save-test and --row-key need --failed")
+	case f.last < 0 || f.last > lastMax:
+		return fault.New(fault.Invalid, "--last must be from 0 to %d; use --from for older records", lastMax)
+	case !slices.Contains([]string{"", spec.EventLambda, spec.EventDTS}, f.event):
+		return fault.New(fault.Invalid, "--event must be %s or %s", spec.EventLambda, spec.EventDTS)
+	}
+	return nil
 }
 
 func (f *devFlags) run(cmd *cobra.Command, c *client, args []string) error {
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	cmd.SetContext(ctx)
-	if len(slices.DeleteFunc([]string{f.pipeline, f.topic, f.samples}, func(s string) bool { return s == "" })) != 1 {
-		return fault.New(fault.Invalid, "name the input: --pipeline NAME with --table NAME, --topic NAME, or --samples FILE")
+	if err := f.check(); err != nil {
+		return err
 	}
-	if f.last < 0 || f.last > lastMax {
-		return fault.New(fault.Invalid, "--last must be from 0 to %d; use --from for older records", lastMax)
-	}
-	p, err := findProject(strings.Join(args, " "), f.build)
+	dir, err := os.Getwd()
 	if err != nil {
 		return err
 	}
-	defer p.close()
-	s := &devSession{devFlags: f, project: p, keep: max(f.last, lastFew), screen: newScreen(cmd.OutOrStdout(), cmd.ErrOrStderr(), c.json, f.all)}
+	f.once = f.once || f.savesTests
+	s := &devSession{devFlags: f, dir: dir, keep: max(f.last, lastFew)}
+	s.screen = newScreen(cmd.OutOrStdout(), cmd.ErrOrStderr(), c.json, f.all)
 	s.log = slog.New(outputOnly{s.screen})
-	defer func() { s.replace(nil, "") }()
 	var in <-chan arrival
 	switch {
+	case f.repeatsFailures:
+		in, err = s.only(nil), s.readFailures(ctx, c)
 	case f.samples != "":
-		p.also = f.samples
 		in, err = s.readSamples()
 	case f.pipeline != "":
 		in, err = s.readTable(ctx, c)
@@ -131,6 +162,21 @@ func (f *devFlags) run(cmd *cobra.Command, c *client, args []string) error {
 	}
 	if err != nil {
 		return err
+	}
+	s.project, err = findProject(ctx, dir, strings.Join(args, " "), f.build, f.handler)
+	if err != nil {
+		return err
+	}
+	defer s.project.close()
+	defer s.replace(nil, "")
+	s.project.also = f.samples
+	if f.savesTests {
+		if err := s.saveTests(); err != nil {
+			return err
+		}
+	}
+	if s.project.isBundled {
+		s.screen.note(dim, "installing the SDK and the dependencies outside this folder, as a deployment does")
 	}
 	return s.loop(ctx, in)
 }
@@ -185,7 +231,7 @@ func (s *devSession) change(ctx context.Context, files []string) {
 	if (len(files) > 1 || files[0] != s.samples) && !s.reload(ctx, files) {
 		return
 	}
-	if len(s.recent) > 0 {
+	if len(s.recent) > 0 || s.repeatsFailures {
 		again := s.recent
 		s.recent = nil
 		s.take(ctx, again)
@@ -235,12 +281,17 @@ func (s *devSession) reload(ctx context.Context, files []string) bool {
 	}
 	usage := &runner.Usage{}
 	env := map[string]string{"PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1"} // what it prints is seen at once
+	maps.Copy(env, s.project.env)
 	maps.Copy(env, s.env)
-	fn, err := transform.Open(ctx, transform.Options{
-		Command: s.project.command(), Dir: s.project.dir, Env: env, Config: s.config, StartTimeout: s.timeout, BatchTimeout: s.timeout,
+	process, err := transform.Open(ctx, transform.Options{
+		Command: s.project.command(), Dir: s.project.home, Env: env, Config: s.config, StartTimeout: s.timeout, BatchTimeout: s.timeout,
 		MaxRecords: 1000, MaxCrashes: 1, Connector: "dev", Logger: s.log, Usage: usage, Destination: s.destination,
-		AnyKind: true,
+		AnyKind: true, Event: s.event, OnReport: s.screen.report,
 	})
+	var fn pipe.Function
+	if err == nil {
+		fn, err = process.WithTrigger()
+	}
 	if ctx.Err() != nil {
 		return false
 	}
@@ -248,7 +299,8 @@ func (s *devSession) reload(ctx context.Context, files []string) bool {
 		s.broken(why+"the function does not start", err.Error())
 		return false
 	}
-	if s.screen.codec = nil; fn.TakesSamples() { // only handlers of changes do
+	s.process, s.screen.codec = process, nil
+	if process.TakesSamples() { // only handlers of changes do
 		s.screen.codec, _ = change.NewCodec(convert.Config{}) // the default config is valid
 	}
 	is := usage.Message()
@@ -283,6 +335,10 @@ func (s *devSession) take(ctx context.Context, in []kafka.Fetched) {
 	s.recent = s.recent[max(0, len(s.recent)-s.keep):]
 	if s.fn == nil {
 		return // they are run when it works
+	}
+	if s.repeatsFailures {
+		s.repeatFailures(ctx)
+		return
 	}
 	out, err := pipe.ApplyToRows(ctx, s.fn, in)
 	if ctx.Err() != nil {

@@ -19,10 +19,11 @@ func (s *devSession) readTable(ctx context.Context, c *client) (<-chan arrival, 
 	if err != nil {
 		return nil, err
 	}
-	until, err := ownStep(&p.Spec, s.step, filepath.Base(s.project.dir))
+	until, err := ownStep(&p.Spec, s.step, filepath.Base(s.dir))
 	if err != nil {
 		return nil, err
 	}
+	s.adoptHandler(ctx, c, until)
 	s.destination = slices.ContainsFunc(p.Spec.Targets, func(t api.PipelineTarget) bool { return t.Function == until })
 	preview, err := c.api().PreviewPipeline(ctx, api.PreviewRequest{
 		Pipeline: s.pipeline, Table: s.table, Rows: s.last, Until: until,

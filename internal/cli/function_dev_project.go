@@ -17,6 +17,7 @@ import (
 
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/function/bundle"
+	"github.com/millrace/millrace/internal/function/unittest"
 )
 
 // project is how the function in a folder is built and started.
@@ -29,18 +30,27 @@ type project struct {
 	// tmp holds what a Go function is built to: outside the folder, and another file each time, for the one before still runs.
 	tmp    string
 	builds int
+	// language is that of the folder's files. handler is the FILE.FUNCTION of a handler(event, context), or empty.
+	language unittest.Language
+	handler  string
+	// isBundled is true if the project is built as for a deployment, because its dependencies are not installed.
+	isBundled bool
+	// home is the folder in which the last build runs, and env has the variables that it needs.
+	home string
+	env  map[string]string
 }
 
 // built stands for the program that is built, in build and run.
 const built = "{built}"
 
-// findProject finds out how the function in this folder is built and started, unless that is given.
-func findProject(command, build string) (*project, error) {
-	dir, err := os.Getwd()
+// findProject finds out how the function in a folder is built and started, unless that is given.
+func findProject(ctx context.Context, folder, command, build, handler string) (*project, error) {
+	dir, err := filepath.Abs(folder)
 	if err != nil {
 		return nil, err
 	}
-	p := &project{dir: dir}
+	p := &project{dir: dir, home: dir, handler: handler}
+	p.language = p.detectLanguage()
 	if p.run, err = splitCommand(command); err != nil {
 		return nil, err
 	}
@@ -54,6 +64,7 @@ func findProject(command, build string) (*project, error) {
 		if err := p.detect(); err != nil {
 			return nil, err
 		}
+		p.isBundled = handler != "" || p.lacksDependencies(ctx)
 	}
 	p.tmp, err = os.MkdirTemp("", "millrace-dev-")
 	return p, err
@@ -61,12 +72,38 @@ func findProject(command, build string) (*project, error) {
 
 func (p *project) close() { _ = os.RemoveAll(p.tmp) }
 
+// detectLanguage prefers the languages in the order of a deployment's build.
+func (p *project) detectLanguage() unittest.Language {
+	matches := func(pattern string) bool {
+		files, _ := fs.Glob(os.DirFS(p.dir), pattern) // an invalid handler's name matches nothing
+		return len(files) > 0
+	}
+	module := strings.TrimSuffix(p.handler, filepath.Ext(p.handler))
+	switch {
+	case p.handler == "" && matches("*.go"):
+		return unittest.Go
+	case p.has("requirements.txt") || p.has("pyproject.toml") || p.has(module+".py"):
+		return unittest.Python
+	case p.has("package.json") || matches(module+".*js"):
+		return unittest.Node
+	case matches("*.py"):
+		return unittest.Python
+	}
+	return unittest.Unknown
+}
+
 func (p *project) detect() error {
-	if files, _ := filepath.Glob(filepath.Join(p.dir, "*.go")); len(files) > 0 {
-		p.build, p.run = []string{"go", "build", "-o", built, "."}, []string{built}
+	if p.handler != "" { // the bundle's build finds it
 		return nil
 	}
-	if text, err := os.ReadFile(filepath.Join(p.dir, "package.json")); err == nil {
+	if p.language == unittest.Go {
+		p.build, p.run = []string{"go", "build", "-o", built, "."}, []string{built}
+		if p.has("go.mod") && !p.has("go.sum") && !p.has("vendor") {
+			p.build = slices.Insert(p.build, 2, "-mod=mod")
+		}
+		return nil
+	}
+	if text, err := os.ReadFile(filepath.Join(p.dir, "package.json")); err == nil && p.language == unittest.Node {
 		var about struct {
 			Main    string
 			Scripts map[string]string
@@ -77,7 +114,9 @@ func (p *project) detect() error {
 		if about.Scripts["build"] != "" {
 			p.build = []string{"npm", "run", "--silent", "build"}
 		}
-		if about.Main == "" {
+		if about.Main == "" && p.build == nil && p.has("index.js") {
+			about.Main = "index.js"
+		} else if about.Main == "" {
 			about.Main = "dist/main.js"
 		}
 		p.run = []string{"node", about.Main}
@@ -117,6 +156,9 @@ func (p *project) with(words []string) []string {
 
 // make builds the function; with an error there is what the build printed.
 func (p *project) make(ctx context.Context) (string, error) {
+	if p.isBundled {
+		return p.makeBundle(ctx)
+	}
 	if len(p.build) == 0 {
 		return "", nil
 	}
@@ -135,8 +177,8 @@ func (p *project) make(ctx context.Context) (string, error) {
 func (p *project) tidy() {
 	files, _ := filepath.Glob(filepath.Join(p.tmp, "*"))
 	for _, f := range files {
-		if f != p.with([]string{built})[0] {
-			_ = os.Remove(f)
+		if f != p.with([]string{built})[0] && f != p.home {
+			_ = os.RemoveAll(f)
 		}
 	}
 }
@@ -145,7 +187,7 @@ func (p *project) tidy() {
 func (p *project) command() []string {
 	words := p.with(p.run)
 	if strings.Contains(words[0], "/") && !filepath.IsAbs(words[0]) {
-		words[0] = filepath.Join(p.dir, words[0])
+		words[0] = filepath.Join(p.home, words[0])
 	}
 	return words
 }

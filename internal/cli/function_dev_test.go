@@ -203,7 +203,7 @@ func TestDevFindsProjects(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			p, err := findProject("", "")
+			p, err := findProject(t.Context(), ".", "", "", "")
 			got := fmt.Sprint(err)
 			if err == nil {
 				defer p.close()

@@ -32,6 +32,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/failed"
 	"github.com/millrace/millrace/internal/host/atomicfile"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/kafka/embedded"
@@ -69,6 +70,8 @@ type node struct {
 	version, commit string
 	// levels of the log; REST changes them.
 	levels *loglevel.Levels
+	// failedInputs has the inputs on which the worker's functions have failed.
+	failedInputs failed.Store
 	// logs are the last lines of each connector.
 	logs  *logring.Ring
 	tls   security
@@ -181,6 +184,7 @@ func Run(ctx context.Context, o Options) error {
 		Levels:         n.levels,
 		NodeID:         n.id,
 		Logs:           n.logs,
+		FailedInputs:   &n.failedInputs,
 		Nodes:          n.others,
 		Identify:       n.identify,
 		Data:           v.String(config.NodeData),
@@ -382,6 +386,7 @@ func (n *node) runWorker(ctx context.Context, isCoordinator bool) error {
 		CodeDir:      filepath.Join(n.v.String(config.NodeData), "functions"),
 		CodeMax:      n.v.Int(config.NodeCodeCache) << 20,
 		Functions:    n.functions,
+		FailedInputs: &n.failedInputs,
 		Instances:    instances,
 		InstancesMax: int(n.v.Int(config.NodeInstancesMax)),
 		Journal:      filepath.Join(n.v.String(config.NodeData), "running.json"),

@@ -244,6 +244,7 @@ func (o observation) concerns(m Member) []health.Problem {
 	if len(problems) == 0 {
 		return nil
 	}
+	o.adviseOnFunction(m, problems)
 	if o.notesOldValues(m) {
 		problems = slices.DeleteFunc(problems, lacksOldValues)
 	}

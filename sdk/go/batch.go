@@ -3,7 +3,6 @@ package millrace
 import (
 	"context"
 	"fmt"
-	"os"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -121,7 +120,7 @@ func (s *Server) handleChange(ctx context.Context, in *transformv1.Change, state
 ) {
 	defer func() {
 		if p := recover(); p != nil {
-			reason, trace := describePanic(p, in.Sample)
+			reason, trace := describePanic(p, in.Sample, rowLabel(in))
 			result = &transformv1.ChangeResult{Action: transformv1.Action_ACTION_FAIL, Reason: reason, Trace: trace}
 		}
 	}()
@@ -133,6 +132,9 @@ func (s *Server) handleChange(ctx context.Context, in *transformv1.Change, state
 	}
 	changes, err := s.Function.OnChange(ctx, c)
 	if err != nil {
+		if !in.Sample {
+			logFailure(rowLabel(in), err.Error())
+		}
 		return nil, err
 	}
 	result = &m.result
@@ -158,13 +160,13 @@ func (s *Server) handleChange(ctx context.Context, in *transformv1.Change, state
 
 // describePanic returns the reason and the stack of a recovered panic. It prints both, unless the
 // row is a sample: a handler may well reject invented values.
-func describePanic(p any, sample bool) (reason, trace string) {
+func describePanic(p any, sample bool, subject string) (reason, trace string) {
 	reason = valid(fmt.Sprintf("panic: %v", p))
 	trace = valid(string(debug.Stack()))
 	trace = trace[strings.Index(trace, "\npanic(")+1:] // the calls above it only recover
 	trace = "    " + strings.ReplaceAll(strings.TrimSpace(trace), "\n", "\n    ")
 	if !sample {
-		fmt.Fprintf(os.Stderr, "%s\n%s\n", reason, trace) // the worker logs indented lines as one entry
+		logFailure(subject, reason+"\n"+trace)
 	}
 	return reason, trace
 }

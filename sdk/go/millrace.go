@@ -268,7 +268,7 @@ func valid(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 func (s *Server) one(ctx context.Context, in *transformv1.Record, was *original) (res *transformv1.Result) {
 	defer func() {
 		if p := recover(); p != nil {
-			reason, trace := describePanic(p, false)
+			reason, trace := describePanic(p, false, recordLabel(in))
 			res = &transformv1.Result{Action: transformv1.Action_ACTION_FAIL, Reason: reason, Trace: trace}
 		}
 	}()

@@ -63,7 +63,7 @@ func (s *Server) handleTransaction(ctx context.Context, in *transformv1.Transact
 ) (result *transformv1.ChangeResult) {
 	defer func() {
 		if p := recover(); p != nil {
-			reason, trace := describePanic(p, false)
+			reason, trace := describePanic(p, false, "transaction "+in.Id)
 			result = &transformv1.ChangeResult{Action: transformv1.Action_ACTION_FAIL, Reason: reason, Trace: trace}
 		}
 	}()
@@ -80,6 +80,7 @@ func (s *Server) handleTransaction(ctx context.Context, in *transformv1.Transact
 	if err == nil {
 		return handledTransaction
 	}
+	logFailure("transaction "+in.Id, err.Error())
 	result = &transformv1.ChangeResult{Action: transformv1.Action_ACTION_FAIL, Reason: valid(err.Error())}
 	result.Retriable, result.RetryAfterMs = retryOf(err)
 	return result

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/failed"
 	"github.com/millrace/millrace/internal/function/hosting"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
@@ -161,6 +162,8 @@ type Deps struct {
 
 	// Functions is what functions may do on this node.
 	Functions FunctionRights
+	// FailedInputs gets the inputs on which a task's function fails. It may be nil.
+	FailedInputs *failed.Store
 	// Fleet places the instances of a function with auto. It is nil outside a task.
 	Fleet *hosting.Owner
 	// Converters are those of the connector.

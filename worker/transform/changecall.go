@@ -133,6 +133,9 @@ func (s *session) callChanges(ctx context.Context, records []kafka.Fetched, stat
 	if err != nil {
 		return reply{}, fmt.Errorf("cannot read the response of function %s: %w", s.name, err)
 	}
+	for i := 0; s.opts.OnReport != nil && i < len(got.reports); i++ {
+		s.opts.OnReport(got.reports[i].Value)
+	}
 	if err := s.opts.reports.write(ctx, s.name, got.reports); err != nil {
 		got.failReported(err)
 	}

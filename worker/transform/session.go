@@ -27,6 +27,8 @@ type session struct {
 
 	name       string
 	recordsMax int
+	// secretKeys names the settings that the function declares as secret.
+	secretKeys []string
 	// takesLists is true if the function has named the size of its batches.
 	takesLists bool
 	// concurrency is 0 if the function declares none.

@@ -92,6 +92,11 @@ func (s *session) adopt(ctx context.Context, d *transformv1.DescribeResponse) (e
 	if !s.opts.Named {
 		s.opts.Usage.Is(d.Name, d.Version)
 	}
+	for _, k := range d.Config {
+		if k.Secret {
+			s.secretKeys = append(s.secretKeys, k.Name)
+		}
+	}
 	if n := int(d.MaxBatchRecords); n > 0 {
 		s.recordsMax, s.takesLists = min(s.recordsMax, n), true
 	}

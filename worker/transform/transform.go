@@ -74,6 +74,9 @@ type Options struct {
 	Output     string
 	enums      enumSpelling
 	reports    *reportWriter
+	failures   *failureKeeper
+	// OnReport, if set, gets each row that a handler reports, as a JSON object.
+	OnReport func(row []byte)
 	// OldRows is the value of transform.old.rows.
 	OldRows string
 	// Event is the value of function.event.
@@ -198,6 +201,7 @@ func (f *Function) applyBatches(ctx context.Context, records []kafka.Fetched) ([
 		if err != nil {
 			return nil, err
 		}
+		f.keepFailures(ctx, records[:n], part)
 		records = records[n:]
 		if out == nil && len(records) == 0 {
 			return part, nil

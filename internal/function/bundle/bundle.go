@@ -49,6 +49,17 @@ type builder struct {
 
 // Build writes the project's bundle as an archive, and returns the function's settings that start it.
 func Build(ctx context.Context, w io.Writer, o Options) (settings map[string]string, err error) {
+	return buildAnd(ctx, o, func(bundle string) error { return codestore.Pack(w, bundle) })
+}
+
+// BuildInto is Build for a bundle that runs on this machine. dir must not exist, and must be on the file
+// system of the temporary folder.
+func BuildInto(ctx context.Context, dir string, o Options) (settings map[string]string, err error) {
+	return buildAnd(ctx, o, func(bundle string) error { return os.Rename(bundle, dir) })
+}
+
+// buildAnd passes the finished bundle's folder to deliver, and then removes it.
+func buildAnd(ctx context.Context, o Options, deliver func(bundle string) error) (settings map[string]string, err error) {
 	b := &builder{Options: o}
 	if b.Dir, err = filepath.EvalSymlinks(o.Dir); err != nil {
 		return nil, err
@@ -69,7 +80,7 @@ func Build(ctx context.Context, w io.Writer, o Options) (settings map[string]str
 	if settings, err = build(ctx); err != nil {
 		return nil, err
 	}
-	return settings, codestore.Pack(w, b.out)
+	return settings, deliver(b.out)
 }
 
 // language returns the label that the project needs, and its build.

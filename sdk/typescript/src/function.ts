@@ -1,3 +1,5 @@
+import { inspect } from "node:util";
+
 import { type Call, WatchedCall } from "./lanes.js";
 import { Record, RetryError } from "./record.js";
 
@@ -129,13 +131,16 @@ export async function one<S extends Settings>(
     }
     return { records };
   } catch (e) {
-    return failure(e);
+    return failure(e, false, record.key?.length ? `the record with the key ${record.key.toString()}` : "");
   }
 }
 
-/** Describes what a handler has thrown, and prints it unless `quiet` is set. */
-export function failure(e: unknown, quiet = false): Failure {
-  if (!quiet) {
+/** Describes what a handler has thrown, and prints it unless `quiet` is set. `subject` names the handler's input. */
+export function failure(e: unknown, quiet = false, subject = ""): Failure {
+  if (!quiet && subject) {
+    // The worker logs indented lines as one entry.
+    console.error("%s", `The handler has failed on ${subject}:\n${inspect(e).replace(/^/gm, "    ")}`);
+  } else if (!quiet) {
     console.error(e);
   }
   const retriable = e instanceof RetryError;

@@ -1,6 +1,6 @@
 import { type Config, configurable, type Definition, failure, type Settings, withDefaultCall } from "./function.js";
 import type { Call, Job } from "./lanes.js";
-import { Action, Change, type ChangeBatch, type ChangeResult } from "./proto/transform/v1/transform.js";
+import { Action, Change, type ChangeBatch, type ChangeResult, Type } from "./proto/transform/v1/transform.js";
 import { readContext, readValues, RowChange, State, type Values, writeValues } from "./row-change.js";
 
 /** The result for a change: null drops it. */
@@ -66,7 +66,7 @@ export function changeJob<S extends Settings>(
       const action = made.length > 0 ? Action.ACTION_REPLACE : Action.ACTION_DROP;
       return { ...SKIPPED, action, changes: made, state: state?.update, reports };
     } catch (e) {
-      const failed = failure(e, c.sample); // a handler may well reject invented values
+      const failed = failure(e, c.sample, rowLabel(c)); // a handler may well reject invented values
       if (failed.retriable) {
         blocked.add(c.group);
       }
@@ -79,6 +79,13 @@ export function changeJob<S extends Settings>(
 /** Returns the rows of a handler's reports for its result. */
 export function encodeReports(rows: readonly Values[]): Change[] {
   return rows.map((row) => ({ ...Change.decode(new Uint8Array()), row: writeValues(row, []) }));
+}
+
+/** Names a row for a log, by the key that the handler got. */
+function rowLabel(c: Change): string {
+  const fields = c.row.filter((f) => c.key.includes(f.name)).sort((a, b) => (a.name < b.name ? -1 : 1));
+  const key = fields.map((f) => `${f.name}=${f.value.toString(f.type === Type.TYPE_BYTES ? "hex" : "utf8")}`).join(", ");
+  return `${key ? `the row ${key}` : "a row"} of table ${c.schema}.${c.table}`;
 }
 
 export function input(c: Change, state: State | undefined): RowChange {

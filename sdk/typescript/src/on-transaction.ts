@@ -69,7 +69,7 @@ export function transactionJob<S extends Settings>(
       await f.handle(transaction, config, call);
       return { ...SKIPPED, action: Action.ACTION_DROP, reports: encodeReports(transaction.reports) };
     } catch (e) {
-      return { ...SKIPPED, ...failure(e), action: Action.ACTION_FAIL };
+      return { ...SKIPPED, ...failure(e, false, `transaction ${id}`), action: Action.ACTION_FAIL };
     }
   };
   return { items: [...batch.transactions.keys()], key: (i) => i, handle, unstarted: SKIPPED };

@@ -120,6 +120,17 @@ class Input:
             self.given[name] = self.batch.read(self.first + at, kind)
         return self.given[name]
 
+    def label(self) -> str:
+        """Names the row for a log, by the key that the handler got."""
+        row, fields = self.shape.row, self.shape.fields
+        parts = []
+        for name in sorted(set(self.shape.key) & set(row)):
+            at, kind = row[name]
+            raw = self.batch.raw(self.first + at)
+            parts.append(f"{name}={raw.hex() if kind == pb.TYPE_BYTES else raw.decode(errors='replace')}")
+        which = "the row " + ", ".join(parts) if parts else "a row"
+        return f"{which} of table {fields['schema']}.{fields['table']}"
+
     def read_row(self) -> dict[str, Any]:
         read, first, known = self.batch.read, self.first, self.given
         self.given = {

@@ -53,9 +53,10 @@ class ChangeFunction(Function):
         return Job(batch.inputs, lambda given: batch.groups[given.index], call, batch.respond, pb.ChangeResult)
 
 
-def failure(e: Exception, given: Input) -> pb.ChangeResult:
+def failure(e: Exception, given: Input, subject: str = "") -> pb.ChangeResult:
     """Returns the result of a change on which the handler has failed."""
-    failed = _failed(e, quiet=bool(given.shape.fields["sample"]))  # a handler may well reject invented values
+    is_sample = bool(given.shape.fields["sample"])  # a handler may well reject invented values
+    failed = _failed(e, quiet=is_sample, subject=subject or given.label())
     return pb.ChangeResult(
         action=failed.action,
         reason=failed.reason,

@@ -5,6 +5,7 @@ import os
 import signal
 import stat
 import sys
+import textwrap
 import threading
 import traceback
 from concurrent import futures
@@ -145,7 +146,7 @@ class Function(rpc.TransformServicer):
             if not isinstance(out, Record):
                 out = await settle(out)
         except Exception as e:
-            return _failed(e)
+            return _failed(e, subject=_record_label(r))
         return _DROP if discard else _result(given, out)
 
     def _many(self, batch: Any, config: Dict[str, Any], discard: bool) -> List[Any]:
@@ -177,13 +178,19 @@ def _input(r: Any) -> Tuple[Record, Record]:
     return given.copy(), given
 
 
-def _failed(e: Exception, quiet: bool = False) -> Any:
+def _record_label(r: Any) -> str:
+    return f"the record with the key {r.key.decode(errors='replace')}" if r.key else ""
+
+
+def _failed(e: Exception, quiet: bool = False, subject: str = "") -> Any:
     frames = e.__traceback__
     while frames and frames.tb_frame.f_globals.get("__package__") == __package__:  # the SDK's calls explain nothing
         frames = frames.tb_next
     trace = _valid("".join(traceback.format_exception(type(e), e, frames)))
     if not quiet:
-        sys.stderr.write(trace)  # in one piece, so that the tracebacks of several threads do not mix
+        # In one piece, so that the tracebacks of several threads do not mix. The worker logs one entry for it.
+        named = f"The handler has failed on {subject}:\n" + textwrap.indent(trace, "    ")
+        sys.stderr.write(_valid(named) if subject else trace)
     reason = _valid(f"{type(e).__name__}: {e}")
     result = pb.Result(action=pb.ACTION_FAIL, reason=reason, trace=trace)
     if isinstance(e, RetryError):

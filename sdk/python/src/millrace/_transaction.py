@@ -59,7 +59,7 @@ class _TransactionFunction(Function):
                 await settle(self._call(whole, config))
                 reports = encode_reports([*whole.reports, *(row for change in changes for row in change.reports)])
             except Exception as e:  # noqa: BLE001 - any error of the handler fails only its transaction
-                return failure(e, own[0])
+                return failure(e, own[0], f"transaction {t.id}")
             return pb.ChangeResult(action=pb.ACTION_DROP, reports=reports)
 
         def respond(results: list[pb.ChangeResult]) -> pb.ApplyResponse:
