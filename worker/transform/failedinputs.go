@@ -115,6 +115,9 @@ func (f *Function) keepRecord(failed *kafka.Fetched, o *pipe.Outcome, asSent fun
 	m := &own[0]
 	label, _ := tableevent.StreamOf(m)
 	in := api.FailedInput{Table: label.Table}
+	if decoded, err := codec.Decode(m); err == nil && in.Table == "" && len(decoded.Changes) > 0 { // a sink unwraps it
+		in.Table = decoded.Changes[0].Table.Database + "." + decoded.Changes[0].Table.Name
+	}
 	if len(k.protections) > 0 {
 		hide := func(_ *change.Change, row change.Row) change.Row { return k.hideRow(in.Table, row, &in) }
 		if _, err := codec.Rewrite(m, hide); err != nil {

@@ -57,7 +57,7 @@ async def handle(transaction):
 	},
 	"lambda": {
 		file: "index.py", use: asTarget, deployFlags: []string{"--handler", "index.handler", "--event", "lambda-kafka"},
-		shows: []string{"row id=7 of", `"quantity":"0"`},
+		shows: []string{"row id=7 of table public.orders", `"quantity":"0"`},
 		code: `import base64, json
 
 def handler(event, context):
