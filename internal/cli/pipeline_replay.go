@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 
@@ -59,8 +60,9 @@ func showPipelineReplay(w io.Writer, pipeline string, r *api.Replay, dryRun bool
 	if dryRun {
 		verb, next = "would get", "nothing was sent"
 	}
-	say(w, "target %s %s its changes since %s again, out of %d records in Kafka; %s\n",
-		r.Target, verb, rewind.FormatTime(r.SinceUnixMS), r.Records, next)
+	amount := cmp.Or(r.Amount, fmt.Sprintf("some of %d records in Kafka", r.Records)) // an older leader does not count
+	say(w, "target %s %s its changes since %s again (%s); %s\n",
+		r.Target, verb, rewind.FormatTime(r.SinceUnixMS), amount, next)
 	for _, note := range r.Notes {
 		say(w, "%s\n", note)
 	}

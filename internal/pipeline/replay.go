@@ -104,7 +104,7 @@ func (o observation) replayTarget(name string) (Member, error) {
 func (s *Service) beginReplay(ctx context.Context, p *Pipeline, r *replay) error {
 	intent := &Intent{Stage: stageReplay, Before: p.states(), After: p.states(), Replay: r}
 	detail := fmt.Sprintf("began a replay for target %s since %s", r.Target, rewind.FormatTime(r.SinceUnixMS))
-	stored, err := s.storeIntent(ctx, p, intent, detail)
+	stored, err := s.storeIntent(ctx, p, intent, detail+": "+r.Amount)
 	if err != nil {
 		return err
 	}
@@ -196,6 +196,9 @@ func (p *Pipeline) showReplays(status *api.PipelineStatus) {
 		status.Replays = append(status.Replays, shown)
 		status.Notes = append(status.Notes, fmt.Sprintf("Target %s gets a replay of its changes since %s. Its new "+
 			"changes follow afterwards.", shown.Target, rewind.FormatTime(r.SinceUnixMS)))
+		if r.Amount != "" {
+			status.Notes[len(status.Notes)-1] += " The replay has " + r.Amount + "."
+		}
 		for i, t := range status.Tables {
 			if t.Target == shown.Target && t.State == api.TableStreaming {
 				status.Tables[i].State = api.TableCatchingUp

@@ -55,6 +55,9 @@ type replayPlanner struct {
 	// sinceMS.
 	earliestMS int64
 	gap        string
+	// changes is the result of count. isCountCut means that count has not reached the end.
+	changes    int64
+	isCountCut bool
 }
 
 func newReplayPlanner(c Cluster, p *Pipeline, t target, since time.Time, acrossEdits bool) *replayPlanner {
@@ -83,6 +86,7 @@ func planReplay(ctx context.Context, c Cluster, p *Pipeline, sink Member, in api
 		return nil, fault.New(fault.Unavailable, "Cannot find the start of the replay: %v", err)
 	}
 	r.SinceUnixMS, r.Records, r.Notes = planner.earliestMS, r.distanceFrom(r.From), p.replayNotes(t, sink)
+	r.Changes, r.Amount = planner.changes, planner.describeCount(t)
 	if addedMS := planner.feed.AddedMS; addedMS > max(r.SinceUnixMS, 0) {
 		r.Notes = append(r.Notes, fmt.Sprintf("Tables were added to the pipeline, last at %s. The replay lacks their "+
 			"changes from the time when they were not in it.", rewind.FormatTime(addedMS)))
@@ -148,6 +152,7 @@ func (pl *replayPlanner) place(ctx context.Context, c Cluster, senders []Member,
 		if running := pl.feed.Replay; running != nil {
 			r.Until[topic] = max(at, running.Until[topic])
 		}
+		pl.count(ctx, stream, r.From[topic], r.Until[topic])
 	}
 	return nil
 }
