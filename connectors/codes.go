@@ -48,6 +48,9 @@ const (
 	// CodeRepairUnconfirmed means that a repair waits for a user, because it would delete or overwrite
 	// much of a copy, or write old rows through a new version of a function.
 	CodeRepairUnconfirmed Code = "repair-unconfirmed"
+	// CodeReloadUnconfirmed means that a reload waits for a user, because it would send more rows
+	// through a function than the pipeline's confirm_calls allows.
+	CodeReloadUnconfirmed Code = "reload-unconfirmed"
 	// CodeRowTooLarge means that Kafka does not take a row, so the copies lack it. All other rows
 	// continue.
 	CodeRowTooLarge Code = "row-too-large"

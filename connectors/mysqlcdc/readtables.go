@@ -235,6 +235,15 @@ func (c *snapshotConn) Bound(ctx context.Context, r *reader, sp snapshot.Span, r
 	return out, changed(err)
 }
 
+// CountRows implements snapshot.RowCounter.
+func (c *snapshotConn) CountRows(ctx context.Context, r *reader) (rows int64, err error) {
+	err = c.stream(ctx, "SELECT CAST(COUNT(*) AS CHAR) FROM "+r.from, func(vals []mysql.FieldValue) (err error) {
+		rows, err = strconv.ParseInt(string(vals[0].AsString()), 10, 64)
+		return err
+	})
+	return rows, err
+}
+
 // reader reads one table's rows into batches.
 type reader struct {
 	id    tableID

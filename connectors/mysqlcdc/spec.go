@@ -121,6 +121,8 @@ func ownKeys() []configdef.Key {
 		cdc.KeylessKey,
 		cdc.AlterKey,
 		cdc.AlterColumnsKey,
+		cdc.ConfirmRowsKey,
+		cdc.ConfirmTablesKey,
 		cdc.CompleteKey,
 		cdc.ShardKey,
 		cdc.ContextTableKey,

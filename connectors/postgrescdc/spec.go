@@ -182,6 +182,8 @@ func captureKeys() []configdef.Key {
 		cdc.KeylessKey,
 		cdc.AlterKey,
 		cdc.AlterColumnsKey,
+		cdc.ConfirmRowsKey,
+		cdc.ConfirmTablesKey,
 		cdc.CompleteKey,
 		cdc.ShardKey,
 		cdc.ContextTableKey,

@@ -57,6 +57,7 @@ func TestEachRoleOnEachRoute(t *testing.T) {
 	configs := regexp.MustCompile(`^/connectors/\{connector\}(/config|/tasks|/tasks-config)?$|\{pipeline\}$|` +
 		`/functions|/code/|/cluster/(history|backup)|/records/`)
 	showsRecords := regexp.MustCompile(`/records/|/(parked|trace|deliveries)$`)
+	showsSecrets := regexp.MustCompile(`/(backup|content)$|/failed-inputs`)
 	unused := maps.Clone(rules)
 	for _, r := range (&Server{}).routes() {
 		delete(unused, r.method+" "+r.path)
@@ -67,7 +68,7 @@ func TestEachRoleOnEachRoute(t *testing.T) {
 		}
 		expect("admin", true)
 		expect("", slices.Contains(open, r.path))
-		reads := r.method == http.MethodGet && !strings.HasSuffix(r.path, "/backup") && !strings.HasSuffix(r.path, "/content")
+		reads := r.method == http.MethodGet && !showsSecrets.MatchString(r.path)
 		expect("records", reads)
 		expect("read", reads && !showsRecords.MatchString(r.path))
 		if !reads || configs.MatchString(r.path) {

@@ -39,6 +39,9 @@ type PipelineSpec struct {
 	// Retention is how long Kafka keeps the records that all readers have passed, such as 24h, or off.
 	// If all sources are databases, the default is an hour.
 	Retention string `json:"retention,omitempty" yaml:"retention,omitempty"`
+	// ConfirmCalls makes a MySQL or PostgreSQL source wait for pipeline confirm before it reloads a table
+	// with more rows through a function, as after a schema change. 0 means never.
+	ConfirmCalls int64 `json:"confirm_calls,omitempty" yaml:"confirm_calls,omitempty"`
 }
 
 // PipelineSource is a system that a pipeline reads.

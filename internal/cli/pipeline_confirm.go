@@ -11,7 +11,7 @@ import (
 )
 
 func pipelineConfirmCommand(c *client) *cobra.Command {
-	return confirmationCommand(c, "confirm", "Allow a waiting repair to delete or overwrite rows of a copy",
+	return confirmationCommand(c, "confirm", "Allow a waiting reload, or a repair that deletes or overwrites rows",
 		"Millrace now makes these copies equal")
 }
 

@@ -26,6 +26,13 @@ func (s *Service) Confirm(ctx context.Context, name string, in api.Confirmation)
 		return nil, fault.New(fault.NotFound, "Pipeline %s has no target %q", name, in.Target)
 	}
 	out := &api.ConfirmedCopies{Action: in.Action}
+	if in.Action == string(control.Confirm) && in.Target == "" {
+		// An answer to a reload's question does not also allow a repair to delete rows.
+		out.Copies, err = s.confirmReloads(ctx, p, in)
+		if err != nil || len(out.Copies) > 0 {
+			return out, err
+		}
+	}
 	return out, s.request(ctx, name, control.Request(in.Action), func(copies *control.Pipeline) ([]control.ID, error) {
 		ids, err := chooseAsking(copies, name, in)
 		for _, id := range ids {

@@ -30,6 +30,7 @@ func (d *definition) sourceConfig(s source, topicPrefix string) settings {
 	c := s.endpoint.Source.Config(request)
 	addRecordKeys(c, s, request)
 	d.addContextKeys(c, s)
+	d.addConfirmKeys(c, s)
 	c[config.ConnectorClass], c[connectors.TableEventsKey] = s.endpoint.Class, "true"
 	if d.needsDesigns(s) {
 		c[designsKey] = "true"

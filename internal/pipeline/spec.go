@@ -89,6 +89,7 @@ func define(spec api.PipelineSpec) (*definition, error) {
 		checkCount("routes", len(spec.Routes), 0, routesMax), checkSelection("tables", spec.Tables),
 		checkPatterns("exclude", spec.Exclude), each("paused", spec.Paused, checkPaused),
 		checkText("shard_column", spec.ShardColumn), checkVerify(spec.Verify), checkApproved(spec),
+		checkConfirmCalls(spec.ConfirmCalls),
 		checkRetention(spec.Retention), checkCount("protect", len(spec.Protect), 0, routesMax),
 		each("protect", spec.Protect, checkProtected), checkChoice("enums", spec.Enums, enumNames, enumNumbers),
 	); err != nil {

@@ -220,6 +220,9 @@ type Options struct {
 	// altersAll and altered belong to ReloadsAltered.
 	altersAll bool
 	altered   []*regexp.Regexp
+	// ConfirmRows is the value of ConfirmRowsKey, and confirmed that of ConfirmTablesKey.
+	ConfirmRows int64
+	confirmed   []*regexp.Regexp
 }
 
 // ParseOptions reads the keys of Options and ShapeKeys. connector and version are what events say of their writer.
@@ -237,6 +240,8 @@ func ParseOptions(v configdef.Values, connector, version string) Options {
 	}
 	o.Shape.UniqueAsKey, o.altersAll = o.TableEvents, v.String(KeyAlter) == "reload"
 	o.altered, _ = CompileList(v.List(AlterColumnsKey.Name)) // the spec has checked it
+	o.ConfirmRows = max(0, v.Int(ConfirmRowsKey.Name))
+	o.confirmed, _ = CompileList(v.List(ConfirmTablesKey.Name)) // the spec has checked it
 	o.MarksOmissions = HasStreamTopic(v) && v.Given()[contract.WholeTablesKey] != ""
 	o.Complete = v.Bool(CompleteKey.Name)
 	o.KeepsNumbers, o.Extension.Numbers = o.Complete && !o.Extension.Numbers, o.Complete || o.Extension.Numbers

@@ -44,7 +44,8 @@ def handle(change):
 `,
 	},
 	"transaction": {
-		file: "price.py", use: "targets: [{function: price, per: transaction}]\n", logs: "has failed on transaction",
+		file: "price.py", logs: "has failed on transaction",
+		use:   "targets: [{function: price, per: transaction}]\nreports: [{url: 'TARGET'}]\n",
 		shows: []string{"transaction", `"id":6`, `"id":7`, `"id":8`},
 		code: `from millrace import on_transaction
 

@@ -318,7 +318,8 @@ var pipelineShards = []suite{
 		name: "events", subject: "targets of events, their recipes, and rejected rows",
 		tests: selection{pipelinetest: `
 			TestEventTargets TestPluginAndKafkaTargets TestNotifications
-			TestFromFailureToFix TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
+			TestFromFailureToFix TestLargeReloadWaitsForConfirmation
+			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
 			TestTruncationInAllPartitions TestKeyOfSharedStep TestURLsArriveAsWritten
 			TestTraceMissingRow TestTraceUnsentMail TestTraceThroughSteps TestBusyReceivers TestQueuesDown
 			TestRejectedRows TestManyRejectedRows TestSkipForOneTarget TestCopyLacksSkippedChange`},

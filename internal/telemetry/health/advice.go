@@ -18,6 +18,9 @@ type Advisor struct {
 
 // Fix returns the whole fix of a finding: its text and the command of its action.
 func (a Advisor) Fix(f connectors.Finding) string {
+	if f.Code == connectors.CodeReloadUnconfirmed {
+		return "allow these calls with " + shell.Command("millrace pipeline confirm", a.Pipeline, f.Table)
+	}
 	if f.Code == connectors.CodeRepairUnconfirmed && f.Fix == "" && f.Action == "" {
 		return "if the source is right, make the copy equal with " +
 			shell.Command("millrace pipeline confirm", a.Pipeline, f.Table) + "; otherwise keep the rows with " +

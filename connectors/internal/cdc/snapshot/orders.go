@@ -41,6 +41,7 @@ func (n *signalHandler[K, P, T]) serveOrders(orders cdc.ReloadRequests) {
 			n.requests.askFor(id, order, causeRequested)
 			if byUser {
 				n.at.Events.terms.confirm(name, order.For)
+				n.requests.confirm(name)
 			}
 			if byUser && order.For == "" {
 				n.stale.clearStale(name)

@@ -30,6 +30,7 @@ type readLoop[K Name, P Place[P], T any] struct {
 
 	// first means that the task has started during the initial snapshot.
 	first bool
+	gate  *reloadGate[K, P, T]
 }
 
 func (n *readLoop[K, P, T]) run(ctx context.Context) error {
@@ -63,7 +64,11 @@ func (n *readLoop[K, P, T]) requested(ctx context.Context) error {
 				todo = append(todo, n.log.Named(name))
 			}
 		}
-	}); err != nil || len(todo) == 0 {
+	}); err != nil {
+		return err
+	}
+	todo, err := n.gate.admit(ctx, todo)
+	if err != nil || len(todo) == 0 {
 		return err
 	}
 	if err := n.reader.read(ctx, todo, n.threads); err != nil {

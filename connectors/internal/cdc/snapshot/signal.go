@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -40,6 +41,16 @@ func (n *signalHandler[K, P, T]) Signal(ctx context.Context, kind, data string) 
 		return n.repairer.requestRepair(data)
 	case contract.OrdersSignal:
 		return n.takeOrders(ctx, data)
+	case contract.ConfirmSignal:
+		var tables []string
+		if err := json.Unmarshal([]byte(data), &tables); err != nil {
+			return fmt.Errorf("the signal's data must be a JSON list of tables: %w", err)
+		}
+		return n.stream.Do(ctx, func() {
+			for _, name := range tables {
+				n.requests.confirm(name)
+			}
+		})
 	}
 	var err error
 	derr := n.stream.Do(ctx, func() {

@@ -34,6 +34,9 @@ type Request struct {
 	cancel context.CancelFunc
 	// since is that of a repeated reload, and zero for other requests.
 	since time.Time
+	// question is set while the reloadGate holds the request. isConfirmed is a user's answer.
+	question    string
+	isConfirmed bool
 }
 
 // Stored is the snapshot's part of a stored offset.

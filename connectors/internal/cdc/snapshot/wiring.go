@@ -139,5 +139,8 @@ func (n *Snapshot[K, P, T]) wireReaders() {
 		log: n.log, logger: n.Logger, threads: n.Threads, only: n.Only, at: n.at, announcer: n.announcer,
 		stream: n.stream, holder: n.holder, conns: n.conns, loads: n.loads, requests: n.requests, grants: n.grants,
 		announcements: n.announcements, reader: n.reader, first: n.at.Active,
+		gate: &reloadGate[K, P, T]{
+			at: n.at, announcer: n.announcer, stream: n.stream, conns: n.conns, loads: n.loads, setFindings: n.Findings,
+		},
 	}
 }

@@ -1,0 +1,30 @@
+package pipelinetest
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestLargeReloadWaitsForConfirmation(t *testing.T) {
+	eachRecipeEngine(t, func(t *testing.T, r *recipeRun) {
+		service, copied := r.deployPaid("paid"), postgresDatabase(t, "")
+		r.write("CREATE TABLE orders (id int PRIMARY KEY)", "INSERT INTO orders VALUES (1), (2), (3), (4), (5)")
+		r.apply(fmt.Sprintf("pipeline: shop\nconfirm_calls: 3\nsources: [{url: '%s'}]\nsteps: [{function: paid}]\n"+
+			"targets: [{url: '%s'}]\n", r.source.url(), copied.url()))
+		r.wait("shop")
+		r.write("ALTER TABLE orders ADD COLUMN v int DEFAULT 7")
+		r.write("UPDATE orders SET v = 8 WHERE id = 1")
+		r.awaitStatus("shop", "would send 5 rows through a function again", "millrace pipeline confirm shop")
+		r.Kill()
+		r.start()
+		r.write("INSERT INTO orders VALUES (6, 9)")
+		awaitRows(t, copied, "SELECT v FROM orders WHERE id = 6", "9")
+		r.awaitStatus("shop", "rows through a function again")
+		output(t, r.pipeline("confirm", "shop"))
+		r.wait("shop")
+		requireTexts(t, "the copy", copied.texts(t, "SELECT v::text FROM orders ORDER BY id"), "8", "7", "7", "7", "7", "9")
+		if calls := service.calls.Load(); calls < 13 { // the load, two changes and the reload
+			t.Errorf("the function has made only %d calls", calls)
+		}
+	})
+}
