@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,9 +16,13 @@ import (
 	"github.com/millrace/millrace/internal/kafka"
 )
 
+// errDryRun ends a replay after its count.
+var errDryRun = errors.New("the replay is a dry run")
+
 func functionReplayCommand(c *client) *cobra.Command {
 	var r replay.Request
 	var brokers []string
+	var isDryRun bool
 	cmd := &cobra.Command{
 		Use: "replay NAME --version V --topic T", Short: "Run a version on a topic's records, and write or compare the results", Args: cobra.ExactArgs(1),
 		Long: "Run a version of a deployed function on the committed records of a topic. With --to, the\ncommand writes the results to another topic. Otherwise it writes nothing: it compares them\nfield by field with the results of another version, or with --written with the records that\na connector has written. It changes no offsets and no connector.\nThe version runs on this machine, which must have everything that its command needs; the\ncode comes from the cluster. Exit code: 1 if records differ.",
@@ -29,7 +34,21 @@ func functionReplayCommand(c *client) *cobra.Command {
 				API:   c.api(),
 				Kafka: func() (kafka.Config, *kafka.Admin, error) { return c.kafka(cmd, brokers) },
 				Log:   slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+				Ask: func(calls int64) error {
+					const text = "the replay gives up to %d changes to function %s, whose side effects do happen\n"
+					if !isDryRun {
+						if !c.json {
+							fmt.Fprintf(cmd.ErrOrStderr(), text, calls, args[0])
+						}
+						return nil
+					}
+					show := func(w io.Writer) { say(w, text+"nothing was sent\n", calls, args[0]) }
+					return cmp.Or(c.show(cmd, map[string]int64{"changes": calls}, show), errDryRun)
+				},
 			}, args[0])
+			if errors.Is(err, errDryRun) {
+				return nil
+			}
 			if err != nil {
 				return err
 			}
@@ -52,6 +71,7 @@ func functionReplayCommand(c *client) *cobra.Command {
 	f.StringVar(&r.To, "to", "", "Topic to write all results to, even those that the function routes elsewhere. It must not be the input topic.")
 	f.StringVar(&r.Connector, "connector", "",
 		"Connector whose selection, earlier steps and function.* settings apply. Empty: the one in a pipeline.")
+	f.BoolVar(&isDryRun, "dry-run", false, "Only count the changes that the function could get.")
 	f.IntVar(&r.Samples, "samples", 20, "Largest number of differences to show.")
 	f.StringSliceVar(&brokers, "brokers", nil, "Kafka brokers. Empty: those of the cluster.")
 	addFlags(f, config.KafkaClient())

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -39,6 +40,8 @@ type Cluster struct {
 	Kafka func() (kafka.Config, *kafka.Admin, error)
 	// Log receives the output of the function's processes.
 	Log *slog.Logger
+	// Ask, if set, learns the highest possible number of calls before the first one. Its error ends the replay.
+	Ask func(calls int64) error
 }
 
 // rerunBatch is how many records go through the versions at a time.
@@ -112,6 +115,18 @@ func (r *Request) Run(ctx context.Context, c Cluster, name string) (*Result, err
 	from, end, err := r.Span(ctx, a)
 	if err != nil {
 		return nil, err
+	}
+	if c.Ask != nil {
+		calls, err := countChanges(ctx, k, maps.Clone(from), end)
+		if compares { // two versions run
+			calls *= 2
+		}
+		if err == nil {
+			err = c.Ask(calls)
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
 	if p.now, err = open(r.Version); err != nil {
 		return nil, fault.New(fault.Unavailable, "version %s: %v", r.Version, err)
