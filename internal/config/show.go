@@ -66,7 +66,8 @@ func Shower(configs ...map[string]string) func(key, value string) *string {
 		}
 	}
 	return func(key, value string) *string {
-		open := wholeReference.MatchString(value) || key == ConnectorClass || key == Name
+		open := wholeReference.MatchString(value) || key == ConnectorClass || key == Name ||
+			key == ValueConverter+".canal.enum.mode"
 		for _, s := range specs {
 			k, ok := s.Lookup(key)
 			if ok && k.Type == configdef.Password && !wholeReference.MatchString(value) {
