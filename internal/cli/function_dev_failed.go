@@ -51,7 +51,8 @@ func (s *devSession) readFailures(ctx context.Context, c *client) error {
 	maps.Copy(config, first.Config)
 	maps.Copy(config, s.config)
 	s.config, s.destination = config, first.IsDestination
-	if lacking := slices.DeleteFunc(first.Withheld, func(name string) bool { return config[name] != "" }); len(lacking) > 0 {
+	lacking := slices.DeleteFunc(first.Withheld, func(name string) bool { return config[name] != "" })
+	if len(lacking) > 0 {
 		s.screen.note(yellow, "these settings are secret, so give them with --config: %s", strings.Join(lacking, ", "))
 	}
 	s.adoptHandler(ctx, c, first.Function)

@@ -104,13 +104,15 @@ func (k *changeCaller) batchOf(m *kafka.Fetched, state *keyed.View) *transformv1
 
 // keepRecord stores the input of a function that gets whole records. asSent returns that input for a record
 // without hidden values, or false if there is none.
-func (f *Function) keepRecord(failed *kafka.Fetched, o *pipe.Outcome, asSent func(kafka.Fetched) (kafka.Fetched, bool)) {
+func (f *Function) keepRecord(
+	record *kafka.Fetched, o *pipe.Outcome, asSent func(kafka.Fetched) (kafka.Fetched, bool),
+) {
 	k := f.opts.failures
 	codec, err := change.NewCodec(f.opts.Converters)
 	if k == nil || err != nil {
 		return
 	}
-	own := []kafka.Fetched{*failed}
+	own := []kafka.Fetched{*record}
 	kafka.EncodeAll(own)
 	m := &own[0]
 	label, _ := tableevent.StreamOf(m)

@@ -31,7 +31,8 @@ func goTest(dir, name string, c *Case) (Test, error) {
 		return Test{}, err
 	}
 	var body strings.Builder
-	fmt.Fprintf(&body, "f := %s\nctx := f.WithConfig(context.Background(), millrace.Config%s)\n", function, c.configObject())
+	fmt.Fprintf(&body, "f := %s\nctx := f.WithConfig(context.Background(), millrace.Config%s)\n",
+		function, c.configObject())
 	call := func(results, input string) {
 		fmt.Fprintf(&body, "if %s := f.%s(ctx, %s); err != nil {\nt.Fatal(err)\n}\n", results, field, input)
 	}
@@ -62,7 +63,8 @@ func goTest(dir, name string, c *Case) (Test, error) {
 		}
 	}
 	title := "Test" + strings.ToUpper(name[:1]) + name[1:]
-	text, err := format.Source(fmt.Appendf(nil, "package main\n\nimport (\n%s\nmillrace %q\n)\n\n%sfunc %s(t *testing.T) {\n%s}\n",
+	text, err := format.Source(fmt.Appendf(nil,
+		"package main\n\nimport (\n%s\nmillrace %q\n)\n\n%sfunc %s(t *testing.T) {\n%s}\n",
 		imports, "github.com/millrace/millrace/sdk/go", c.about("//"), title, &body))
 	// A name that ends with a system or processor, such as _linux, would be a build constraint.
 	return Test{Path: name + "_input_test.go", Command: "go test -run " + title, text: string(text)}, err

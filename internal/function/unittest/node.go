@@ -18,7 +18,8 @@ import (
 var nodeHandler = regexp.MustCompile(
 	`export\s+(?:const\s+(\w+)[^=]*=|default)\s*(?:\w+\.)?(?:onChange|onTransaction|defineFunction)\s*[(<]`)
 
-const nodeContext = `{ awsRequestId: "test", requestId: "test", logger: console, getRemainingTimeInMillis: () => 60000 }`
+const nodeContext = `{ awsRequestId: "test", requestId: "test", logger: console, ` +
+	`getRemainingTimeInMillis: () => 60000 }`
 
 // nodeEventCall calls a handler(event, context) that may also take a callback.
 const nodeEventCall = `  await new Promise((resolve, reject) => {

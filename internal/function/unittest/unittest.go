@@ -50,7 +50,9 @@ type Test struct {
 
 // Save writes a test into a project. It never replaces a file: a second test of a row gets a number.
 func Save(dir string, language Language, c Case) (Test, error) {
-	write := map[Language]func(string, string, *Case) (Test, error){Go: goTest, Python: pythonTest, Node: nodeTest}[language]
+	write := map[Language]func(string, string, *Case) (Test, error){
+		Go: goTest, Python: pythonTest, Node: nodeTest,
+	}[language]
 	if write == nil {
 		return Test{}, errors.New("tests can be saved only for projects in Go, Python, TypeScript and JavaScript")
 	}
