@@ -5,18 +5,23 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // The reports of a pipeline's functions pass through a topic. A second pipeline, the carrier, reads it
 // as a source of records, so its targets need no code of their own. The owner's requests include it.
 
-const carrierSuffix = "-reports"
+const (
+	carrierSuffix    = "-reports"
+	carrierStartTime = 30 * time.Second
+)
 
 func reportsTopic(topicPrefix, pipeline string) string { return topicPrefix + pipeline + ".reports" }
 
@@ -90,8 +95,9 @@ func (s *Service) planReports(ctx context.Context, spec api.PipelineSpec, plan *
 	}
 }
 
-// putCarrier creates or changes the carrier of a spec with reports, before any function can report.
-func (s *Service) putCarrier(ctx context.Context, spec api.PipelineSpec) error {
+// putCarrier creates or changes the carrier of a pipeline with reports, before any function can report.
+func (s *Service) putCarrier(ctx context.Context, c *change) error {
+	spec, isNew := c.next.Spec, len(c.old.Spec.Reports) == 0
 	if len(spec.Reports) == 0 {
 		return nil
 	}
@@ -104,8 +110,26 @@ func (s *Service) putCarrier(ctx context.Context, spec api.PipelineSpec) error {
 	if err := admin.EnsureTopic(ctx, topic, kafka.TopicConfig{Partitions: 1}); err != nil {
 		return fmt.Errorf("cannot create the topic of the reports: %w", err)
 	}
-	_, err = s.put(ctx, carrierSpec(spec, s.cluster.TopicPrefix()), false)
-	return err
+	if _, err := s.put(ctx, carrierSpec(spec, s.cluster.TopicPrefix()), false); err != nil || !isNew {
+		return err
+	}
+	return s.awaitCarrier(ctx, spec.Name)
+}
+
+// awaitCarrier waits until a new carrier reads its topic. Earlier reports would count as its first
+// load, which notifications leave out.
+func (s *Service) awaitCarrier(ctx context.Context, owner string) error {
+	ctx, cancel := context.WithTimeout(ctx, carrierStartTime)
+	defer cancel()
+	for {
+		if p := s.carrierOf(owner); p != nil && s.observe(p).runs(p.With(api.RoleSource)[0]) {
+			return nil
+		}
+		if backoff.Sleep(ctx, syncPoll) != nil {
+			return fault.New(fault.Unavailable, "Pipeline %s%s, which carries the reports, has not started. Apply "+
+				"again when it runs", owner, carrierSuffix)
+		}
+	}
 }
 
 // deleteCarrier deletes the carrier of a pipeline, if there is one.

@@ -128,7 +128,7 @@ func (s *Service) put(ctx context.Context, spec api.PipelineSpec, createOnly boo
 	case createOnly && c.action != api.PlanCreate:
 		return nil, fault.New(fault.Conflict, "Pipeline %s already exists; to change it, use millrace apply", spec.Name)
 	case c.action == api.PlanUnchanged:
-		return c.old.Describe(), s.putCarrier(ctx, c.old.Spec)
+		return c.old.Describe(), s.putCarrier(ctx, c)
 	}
 	plan := s.plan(ctx, c)
 	s.planReports(ctx, c.next.Spec, plan)
@@ -142,7 +142,7 @@ func (s *Service) put(ctx context.Context, spec api.PipelineSpec, createOnly boo
 	if err := c.createSchemas(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.putCarrier(ctx, c.next.Spec); err != nil {
+	if err := s.putCarrier(ctx, c); err != nil {
 		return nil, err
 	}
 	out := c.next.Describe()
