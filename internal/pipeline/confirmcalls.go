@@ -3,9 +3,13 @@ package pipeline
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/dustin/go-humanize"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
@@ -53,4 +57,48 @@ func (s *Service) confirmReloads(ctx context.Context, p *Pipeline, in api.Confir
 		}
 	}
 	return confirmed, nil
+}
+
+// repeatedCallNotes says how many rows each function gets again from the running reloads. A table's
+// size is known from its last comparison.
+func (o observation) repeatedCallNotes(tables []api.PipelineTable) (notes []string) {
+	if !slices.ContainsFunc(tables, func(t api.PipelineTable) bool { return t.State == api.TableReloading }) {
+		return nil
+	}
+	d, err := define(o.Spec)
+	if err != nil {
+		return nil
+	}
+	for _, c := range d.callers() {
+		rows := map[[2]string]int64{}
+		names := map[string]bool{}
+		for _, t := range tables {
+			isOnWay := c.target == nil || c.target.Name == t.Target && c.target.reloads()
+			if t.State != api.TableReloading || !isOnWay || !c.gets(o.Pipeline, t.Table) {
+				continue
+			}
+			id := [2]string{t.Source, t.Table}
+			rows[id], names[t.Table] = max(rows[id], t.RowsLoaded), true
+			if t.Proof != nil {
+				rows[id] = max(rows[id], t.Proof.Rows)
+			}
+		}
+		if len(rows) > 0 {
+			notes = append(notes, o.describeRepeatedCalls(c, slices.Sorted(maps.Keys(names)), rows))
+		}
+	}
+	return notes
+}
+
+func (o observation) describeRepeatedCalls(c caller, tables []string, rows map[[2]string]int64) string {
+	var total int64
+	for _, n := range rows {
+		total += n
+	}
+	note := fmt.Sprintf("%s: A reload sends the rows of %s through the function again. They are %s or more.",
+		c.Label, enumerate(tables), humanize.Comma(total))
+	if o.Spec.ConfirmCalls == 0 {
+		note += " To make such reloads wait for your answer, set confirm_calls in the pipeline's file."
+	}
+	return note
 }

@@ -71,6 +71,7 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 	status.Problems = append(status.Problems, o.answerWarnings()...)
 	status.Notes = append(status.Notes, o.oldValueNotes()...)
 	status.Notes = append(status.Notes, o.transactionNotes()...)
+	status.Notes = append(status.Notes, o.repeatedCallNotes(status.Tables)...)
 	status.Notes = append(status.Notes, sweep...)
 	o.showSingleTasks(status, s.cluster)
 	for _, f := range s.functionsOf(p) {

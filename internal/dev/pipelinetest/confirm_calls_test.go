@@ -3,6 +3,8 @@ package pipelinetest
 import (
 	"fmt"
 	"testing"
+
+	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 func TestLargeReloadWaitsForConfirmation(t *testing.T) {
@@ -27,4 +29,19 @@ func TestLargeReloadWaitsForConfirmation(t *testing.T) {
 			t.Errorf("the function has made only %d calls", calls)
 		}
 	})
+}
+
+func TestStatusCountsRepeatedCalls(t *testing.T) {
+	testkit.Integration(t, "database servers and Python")
+	t.Parallel()
+	r := &recipeRun{source: sourceServer(t, "postgres")(t), node: startNode(t)}
+	service, copied := r.deployPaid("paid"), postgresDatabase(t, "")
+	r.write("CREATE TABLE orders (id int PRIMARY KEY)", "INSERT INTO orders SELECT generate_series(1, 40)")
+	r.apply(fmt.Sprintf("pipeline: shop\nsources: [{url: '%s'}]\nsteps: [{function: paid}]\ntargets: [{url: '%s'}]\n",
+		r.source.url(), copied.url()))
+	r.wait("shop")
+	output(t, r.pipeline("verify", "shop"))
+	service.delayMS.Store(1000)
+	r.write("ALTER TABLE orders ADD COLUMN v int DEFAULT 7", "UPDATE orders SET v = 8 WHERE id = 1")
+	r.awaitStatus("shop", "rows of public.orders through the function again", "40 or more", "confirm_calls")
 }
