@@ -182,6 +182,9 @@ type TargetEndpoint struct {
 	// message with a key for each change. With Effects, each message has a side effect, so by
 	// default the target gets only changes from the log.
 	Events, Effects bool
+	// OwnMessages, with Events, means that the target reads the changes, and writes messages in a format
+	// of its own.
+	OwnMessages bool
 	// NoReplay, with Events, is the reason why the target must not get a change again. Optional.
 	NoReplay string
 	// Topics, with Events, is for a target that has a topic or subject for each table. It returns the

@@ -20,7 +20,8 @@ func init() {
 		Params:  []connectors.Param{{Names: "table", Key: Table}, {Names: "secret", Key: Secret}},
 		Managed: map[string]string{Path: "url", URL: "url"}, URLKeys: []string{Path, URL, User, Password},
 		Target: &connectors.TargetEndpoint{
-			Events: true, Config: pipelineConfig, NoReplay: "an audit log would record each change twice in its chain",
+			Events: true, OwnMessages: true, Config: pipelineConfig,
+			NoReplay: "an audit log would record each change twice in its chain",
 		},
 	})
 }

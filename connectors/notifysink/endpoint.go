@@ -32,7 +32,9 @@ func init() {
 			{Names: "security", Key: SMTPSecurity},
 		}, texts...),
 		Managed: map[string]string{Channel: "url", SMTPHost: "url"}, URLKeys: urlKeys,
-		Target: &connectors.TargetEndpoint{Events: true, Effects: true, Config: mailConfig, Templates: templatesOf},
+		Target: &connectors.TargetEndpoint{
+			Events: true, Effects: true, OwnMessages: true, Config: mailConfig, Templates: templatesOf,
+		},
 	})
 	schemes := []connectors.Scheme{{Name: "slack", Label: "Chat"}}
 	for _, name := range slices.Sorted(maps.Keys(services)) {
@@ -47,7 +49,9 @@ func init() {
 		Help: "It is the webhook's URL, with slack, teams, dingtalk, feishu, wecom or webhook in place of https. " +
 			"In place of http, write slack+http and so on.",
 		Managed: map[string]string{Channel: "url", webclient.URL: "url"}, URLKeys: urlKeys, Params: texts,
-		Target: &connectors.TargetEndpoint{Events: true, Effects: true, Config: chatConfig, Templates: templatesOf},
+		Target: &connectors.TargetEndpoint{
+			Events: true, Effects: true, OwnMessages: true, Config: chatConfig, Templates: templatesOf,
+		},
 	})
 }
 

@@ -9,6 +9,13 @@ import (
 const (
 	SelectOrigins = "transform.select.origins"
 	SelectWhen    = "transform.select.when"
+	SelectFormat  = "transform.select.format"
+)
+
+// The values of SelectFormat. FormatDebezium has the schema in each message, and FormatDebeziumPayload none.
+const (
+	FormatDebezium        = "debezium-json"
+	FormatDebeziumPayload = "debezium-payload"
 )
 
 func selectionKeys() *configdef.Spec {
@@ -24,6 +31,12 @@ func selectionKeys() *configdef.Spec {
 			Example: "'status' in changed && row.total > 1000", Rows: configdef.RowsStay,
 			Check: func(text string) error { _, err := mapping.CompileWhen(text); return err },
 			Doc:   "With transform.select.origins: CEL condition that a change must meet.",
+		},
+		configdef.Key{
+			Name: SelectFormat, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Transform",
+			OneOf: []string{"", FormatDebezium, FormatDebeziumPayload}, Rows: configdef.RowsStay,
+			Doc: "With transform.select.origins: turns Canal JSON into Debezium's envelope, with or without its " +
+				"schema. Empty keeps the format.",
 		},
 	)
 }

@@ -93,6 +93,9 @@ type PipelineTarget struct {
 	When string `json:"when,omitempty" yaml:"when,omitempty"`
 	// Origins selects the changes that a target of events gets: log, load and reload.
 	Origins []string `json:"origins,omitempty" yaml:"origins,omitempty"`
+	// Format gives a target of events Debezium's envelope instead of Canal JSON: debezium-json with the
+	// schema in each message, or debezium-payload without it. An edit applies to later messages.
+	Format string `json:"format,omitempty" yaml:"format,omitempty" enum:"debezium-json,debezium-payload"`
 	// Truncations says whether a target of events gets a message when a table is truncated. The default
 	// is send. HTTP, notifications and functions get none.
 	Truncations string `json:"truncations,omitempty" yaml:"truncations,omitempty" enum:"send,omit"`

@@ -14,3 +14,6 @@ const EnumsLabel = "feature.enums"
 
 // ReportsLabel is the same for the workers that store the reports of functions.
 const ReportsLabel = "feature.reports"
+
+// FormatsLabel is the same for the workers that give a target of events its own format.
+const FormatsLabel = "feature.formats"

@@ -16,6 +16,7 @@ func (n *node) findLabels(ctx context.Context, isWorker bool) map[string]string 
 		labels = runtimes.Detect(ctx)
 		labels[config.DeliveriesLabel], labels[config.MasksLabel] = "true", "true"
 		labels[config.SpreadLabel], labels[config.EnumsLabel], labels[config.ReportsLabel] = "true", "true", "true"
+		labels[config.FormatsLabel] = "true"
 	}
 	maps.Copy(labels, labelsOf(n.v))
 	return labels

@@ -142,6 +142,7 @@ func (t target) allSteps(source string) []Step {
 	}
 	selection := api.PipelineStep{Config: merge(settings{
 		selectPrefix + "origins": strings.Join(t.origins(), ","), selectPrefix + "when": t.When,
+		selectPrefix + "format": t.Format,
 	}, nil)}
 	if t.Function != "" && t.When != "" && !t.takesTransactions() { // other sinks park such rows themselves
 		selection.OnError = t.OnError
@@ -162,7 +163,7 @@ func (t target) allSteps(source string) []Step {
 // eventConfig completes the keys of the sink of a target of events.
 func (t target) eventConfig(c settings) settings {
 	c[config.StreamEvents] = "true"
-	if !t.endpoint.Target.Effects && t.Truncations != truncationsOmit {
+	if !t.endpoint.Target.Effects && t.Truncations != truncationsOmit && t.Format == "" {
 		c[config.StreamTruncations] = "true"
 	}
 	if t.Function == "" && t.OrderBy != nil {

@@ -37,6 +37,7 @@ func (d *definition) expand(l *layout) []Member {
 	}
 	x.addTransactionKeys()
 	placeOnUpgradedWorkers(x.members)
+	placeFormats(x.members)
 	members, _ := d.withOldRows(x.members)
 	members, _ = d.withStepColumns(members)
 	members, _ = d.withContracts(members, l.secret)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/convert"
 )
@@ -81,5 +82,37 @@ func (d *definition) inheritSpelling(part string, c settings) {
 			}
 		}
 		c[key] = cmp.Or(c[key], value)
+	}
+}
+
+// checkFormat checks a target's own format, which is made from Canal JSON.
+func (d *definition) checkFormat(path string, t target) error {
+	if t.Format == "" {
+		return nil
+	}
+	hasOtherFormat := func(s source) bool {
+		return !slices.Contains([]string{"", convert.CanalJSON}, convert.NameOf(s.Config[config.ValueConverter]))
+	}
+	switch can := t.endpoint.Target; {
+	case !can.Events || can.OwnMessages:
+		return invalid(path, "only Kafka, queues, HTTP endpoints and functions have this key; a file's format is "+
+			"in its URL")
+	case t.takesTransactions():
+		return invalid(path, "a function with per: transaction gets changes, and no messages; remove the key")
+	case t.Truncations == truncationsSend:
+		return invalid(path, "only Canal JSON has a message for truncations; remove truncations: send")
+	case slices.ContainsFunc(d.sources, hasOtherFormat):
+		return invalid(path, "the sources must write Canal JSON; remove value.converter from their config")
+	}
+	return checkChoice(path, t.Format, transform.FormatDebezium, transform.FormatDebeziumPayload)
+}
+
+// placeFormats keeps the connectors that change a format off the workers of earlier releases, which
+// would send Canal JSON.
+func placeFormats(members []Member) {
+	for _, m := range members {
+		if m.Config[transform.SelectFormat]+m.Config[transformsKey+"."+aliasSelect+".format"] != "" {
+			m.Config[config.PlacementLabels] = joinList(m.Config[config.PlacementLabels], config.FormatsLabel+"=true")
+		}
 	}
 }

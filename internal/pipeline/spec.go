@@ -280,6 +280,7 @@ func (d *definition) addTarget(path string, given api.PipelineTarget) (err error
 	}
 	if err := cmp.Or(
 		checkChoice(path+".shape", t.Shape, shapeMirror, "soft-delete", "history"), t.checkEvents(path),
+		d.checkFormat(path+".format", t),
 		checkSelection(path+".tables", t.Tables), checkCount(path+".steps", len(t.Steps), 0, stepsMax),
 		each(path+".steps", t.Steps, checkStep), checkTypes(path+".types", t.Types),
 		checkLayouts(path+".layout", t.Layout), t.checkTakeOver(path), t.checkOrder(path),

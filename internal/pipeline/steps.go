@@ -88,6 +88,7 @@ func (s Step) sumTable() string {
 var stageNames = settings{
 	keyMapping: "expression", keyMapping + ".cost.max": "cost.max", keyMapping + ".deletes": "deletes",
 	keyStepTables: "tables", selectPrefix + "origins": "origins", selectPrefix + "when": "when",
+	selectPrefix + "format": "format",
 }
 
 // stageKeys returns the keys of a step as a transform inside a source or sink. It returns nil if the

@@ -22,6 +22,8 @@ type selection struct {
 	origins   []string
 	when      *mapping.When
 	oldValues *oldValueWatch
+	// debezium is nil if the messages keep their format.
+	debezium *change.DebeziumWriter
 }
 
 func openSelection(v configdef.Values, d runner.Deps) openFunc {
@@ -29,6 +31,9 @@ func openSelection(v configdef.Values, d runner.Deps) openFunc {
 		s := &selection{origins: v.List(spec.SelectOrigins), oldValues: newOldValueWatch(d, v.String(spec.SelectWhen))}
 		if s.when, err = mapping.CompileWhen(v.String(spec.SelectWhen)); err == nil {
 			s.codec, err = change.NewCodec(d.Converters)
+		}
+		if format := v.String(spec.SelectFormat); err == nil && format != "" {
+			s.debezium, err = change.NewDebeziumWriter(d.Converters, format == spec.FormatDebezium)
 		}
 		return s, err
 	}
@@ -91,6 +96,13 @@ func (s *selection) addRow(ctx context.Context, m *kafka.Fetched, o *pipe.Outcom
 			half.Old = c.Old()
 			if made, err = s.codec.Encode(m, c, half, m.Topic+".function"); err != nil {
 				return err
+			}
+		}
+		if s.debezium != nil {
+			one := kafka.Fetched{Topic: m.Topic, Value: made.Value, Draft: made.Draft, Headers: made.Headers}
+			made.Draft = nil
+			if made.Value, err = s.debezium.Envelope(&one, c.Table.Database+"."+c.Table.Name); err != nil {
+				return fmt.Errorf("format: %w", err)
 			}
 		}
 		made.Key = messageKey(c)

@@ -318,7 +318,7 @@ var pipelineShards = []suite{
 		name: "events", subject: "targets of events, their recipes, and rejected rows",
 		tests: selection{pipelinetest: `
 			TestEventTargets TestPluginAndKafkaTargets TestNotifications
-			TestFromFailureToFix TestLargeReloadWaitsForConfirmation
+			TestFromFailureToFix TestLargeReloadWaitsForConfirmation TestStatusCountsRepeatedCalls TestTargetFormat
 			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
 			TestTruncationInAllPartitions TestKeyOfSharedStep TestURLsArriveAsWritten
 			TestTraceMissingRow TestTraceUnsentMail TestTraceThroughSteps TestBusyReceivers TestQueuesDown

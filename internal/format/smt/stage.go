@@ -87,6 +87,7 @@ var selectStage = &class{
 	spec: configdef.New(
 		configdef.Key{Name: "origins", Type: configdef.List, Required: true, Doc: "As transform.select.origins."},
 		configdef.Key{Name: "when", Type: configdef.String, Default: "", Doc: "As transform.select.when."},
+		configdef.Key{Name: "format", Type: configdef.String, Default: "", Doc: "As transform.select.format."},
 	),
 	build: func(b builder) (transform, []configdef.Problem) {
 		problems := parseStage(stageConfig("select", b.Given()))
@@ -154,6 +155,9 @@ func stageConfig(kind string, own map[string]string) map[string]string {
 	}
 	if kind == "select" {
 		out[selectPrefix+"origins"], out[selectPrefix+"when"] = own["origins"], own["when"]
+		if own["format"] != "" {
+			out[selectPrefix+"format"] = own["format"]
+		}
 		return out
 	}
 	for k, v := range own {
