@@ -28,6 +28,8 @@ type FailedInput struct {
 	Waits bool `json:"waits"`
 	// Request is a message transform.v1.ApplyRequest with only this input, in Protobuf's binary form.
 	Request []byte `json:"request"`
+	// Text is the beginning of the input for people, with a line for each row.
+	Text string `json:"text"`
 	// Hidden names the columns whose values were replaced, because they are protected or secret.
 	Hidden []string `json:"hidden,omitempty"`
 	// Config has the function's own settings, except the secret ones that Withheld names.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -151,7 +152,7 @@ func (f *Function) keepInput(in api.FailedInput, o *pipe.Outcome, request *trans
 	}
 	in.Connector, in.Request, in.AtUnixMS = f.opts.Connector, encoded, time.Now().UnixMilli()
 	in.Key, in.Reason, in.IsDestination = k.secrets.Text(in.Key), k.secrets.Text(o.Reason), f.opts.Destination
-	in.Config = map[string]string{}
+	in.Text, in.Config = inputText(request), map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(f.opts.Config)) {
 		value := f.opts.Config[name]
 		if slices.Contains(f.sessions.latest().secretKeys, name) || k.secrets.Text(value) != value {
@@ -161,6 +162,25 @@ func (f *Function) keepInput(in api.FailedInput, o *pipe.Outcome, request *trans
 		}
 	}
 	k.store.Add(in)
+}
+
+// inputText shows a request's rows as JSON. A browser would round large numbers if it parsed them.
+func inputText(request *transformv1.ApplyRequest) string {
+	const bytesMax = 8 << 10
+	var text []byte
+	for _, c := range request.GetChanges().GetChanges() {
+		text = fmt.Appendf(text, "%s %s %s\n", c.Op, c.Table, change.Row(c.Row).AppendJSON(nil))
+		if len(c.Before) > 0 {
+			text = fmt.Appendf(text, "  before %s\n", change.Row(c.Before).AppendJSON(nil))
+		}
+	}
+	for _, r := range request.GetBatch().GetRecords() {
+		text = fmt.Appendf(text, "%s\n", ValueOfEvent(r))
+	}
+	if len(text) > bytesMax {
+		text = append(text[:bytesMax], "…"...)
+	}
+	return strings.ToValidUTF8(string(text), "\uFFFD")
 }
 
 // hideRow returns a row without protected values, and adds the changed columns to in.Hidden. A text becomes

@@ -10,12 +10,15 @@ import { may, me, overview } from './live.ts'
 import { Ago, Answered, attempt, duration, number, question, Table, useAnswer, useEvery } from './parts.tsx'
 import { Backlogs } from './pipeline-backlogs.tsx'
 import { Checks, offersCutover } from './pipeline-check.tsx'
+import { Deliveries } from './pipeline-deliveries.tsx'
+import { FailedInputs } from './pipeline-failed-inputs.tsx'
 import { Leftovers, refreshMS, StateBadge } from './pipeline-parts.tsx'
 import { ProblemList } from './pipeline-problems.tsx'
 import { Replays } from './pipeline-replay.tsx'
 import { Charts, Route } from './pipeline-route.tsx'
 import { Saved } from './pipeline-saved.tsx'
 import { manyTargets, Tables } from './pipeline-tables.tsx'
+import { Trace } from './pipeline-trace.tsx'
 import { judgedBy, withWaitingTables } from './pipelines.ts'
 import { route, to } from './route.ts'
 import { texts } from './texts.ts'
@@ -75,6 +78,7 @@ function Tabs(view: View & { changed: () => void }): JSX.Element {
   const { name, spec, status } = view
   const connectors = [...(overview.value?.connectors.values() ?? [])].filter((c) => c.pipeline === name)
   const hasCopies = !status.actions || status.actions.copies
+  const hasEvents = status.actions && status.tables.some((x) => !status.actions?.copies?.includes(x.target))
   const hasOriginals = spec && spec.sources.length > (status.actions?.incomparable?.length ?? 0)
   const hasReplays = status.replays || (me.value.role === 'admin' && status.actions?.replay)
   const parts = withWaitingTables(status.tables, judgedBy(status, connectors))
@@ -98,6 +102,9 @@ function Tabs(view: View & { changed: () => void }): JSX.Element {
         ))}
       </>
     ),
+    ...(me.value.records && { trace: <Trace status={status} /> }),
+    ...(me.value.records && hasEvents && { deliveries: <Deliveries name={name} /> }),
+    ...(me.value.role === 'admin' && status.functions && { failed: <FailedInputs name={name} /> }),
     incidents: (
       <>
         <Incidents list={status.incidents ?? []} />

@@ -1,9 +1,11 @@
 // The texts of the pages for pipelines, in English and Chinese.
 
 import { actionsEn, actionsZh } from './texts-actions.ts'
+import { traceEn, traceZh } from './texts-trace.ts'
 
 export const pipelineEn = {
   ...actionsEn,
+  trace: traceEn,
   create: 'New pipeline',
   title: (name: string) => `Pipeline ${name}`,
   list: 'Pipelines',
@@ -212,6 +214,9 @@ export const pipelineEn = {
     'To remove it from one target only, edit that target’s tables.',
   tabs: {
     overview: 'Overview',
+    trace: 'Trace a row',
+    deliveries: 'Deliveries',
+    failed: 'Failed inputs',
     incidents: 'Incidents',
     proof: 'Compare and cut over',
     compare: 'Compare',
@@ -289,6 +294,7 @@ export const pipelineEn = {
 
 export const pipelineZh: typeof pipelineEn = {
   ...actionsZh,
+  trace: traceZh,
   create: '新建管道',
   title: (name) => `管道 ${name}`,
   list: '管道',
@@ -468,7 +474,17 @@ export const pipelineZh: typeof pipelineEn = {
   reloadText: '源将重新读取所有行，这些行会再次经过所有步骤。只存在于副本中的行将被删除。在此期间，读取方看到的表仍然完整。',
   removeText: '副本会保留，但不再同步。',
   removeEverywhere: '所有目标都不再收到此表的变更，副本会保留。若只想从一个目标中移除，请编辑该目标的表。',
-  tabs: { overview: '概览', incidents: '事件', proof: '比较与切换', compare: '比较', replay: '重放', definition: '定义' },
+  tabs: {
+    overview: '概览',
+    trace: '跟踪一行',
+    deliveries: '投递记录',
+    failed: '失败的输入',
+    incidents: '事件',
+    proof: '比较与切换',
+    compare: '比较',
+    replay: '重放',
+    definition: '定义',
+  },
   incidents: {
     none: '此管道没有发生过事件。',
     began: '开始',

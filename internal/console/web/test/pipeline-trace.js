@@ -50,3 +50,29 @@ test('six targets and three problems fit a screen of 1,280 pixels', async (t) =>
   }
   await inspect('function-charts')
 })
+
+test('a user learns why a row is missing, why a mail was not sent, and what broke a function', async (t) => {
+  const page = await visit(t, admin, { view: 'pipelines/shop' })
+  const { click, follow, inspect } = userOf(page)
+  const verdict = (target, text) => page.getByRole('row').filter({ hasText: target }).getByText(text).first().waitFor()
+  await follow('Trace a row')
+  await page.getByLabel('Table', { exact: true }).fill('items')
+  await page.getByLabel('Key', { exact: true }).fill('2')
+  await click('Trace')
+  await verdict('warehouse', /positive/)
+  await verdict('crm', 'delivered')
+  await verdict('welcome-mail', 'filtered out')
+  await inspect('trace')
+
+  await follow('Deliveries')
+  const mail = page.getByRole('region', { name: 'welcome-mail' })
+  await mail.getByText(/no such user/).waitFor()
+  await inspect('deliveries')
+  await mail.getByRole('link', { name: /id=2/ }).click()
+  await verdict('welcome-mail', /no such user/)
+  await verdict('warehouse', 'delivered')
+
+  await follow('Failed inputs')
+  await page.getByText(/insert items \{"id":2,/).waitFor()
+  await inspect('failed-inputs')
+})
