@@ -44,7 +44,7 @@ function Input({ pipeline, of }: { pipeline: string; of: FailedInput }): JSX.Ele
       <p>
         <Ago at={of.at_unix_ms} /> · <span lang="en">{of.reason}</span>
       </p>
-      <pre lang="en" tabIndex={0}>
+      <pre class="lines" lang="en">
         {of.text}
       </pre>
       {of.hidden && <p class="soft">{t.hidden(of.hidden.join(', '))}</p>}

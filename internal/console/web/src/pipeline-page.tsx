@@ -79,6 +79,8 @@ function Tabs(view: View & { changed: () => void }): JSX.Element {
   const connectors = [...(overview.value?.connectors.values() ?? [])].filter((c) => c.pipeline === name)
   const hasCopies = !status.actions || status.actions.copies
   const hasEvents = status.actions && status.tables.some((x) => !status.actions?.copies?.includes(x.target))
+  const callers = [...(spec?.steps ?? []), ...(spec?.targets ?? []).flatMap((x) => [x, ...(x.steps ?? [])])]
+  const hasFunctions = callers.some((x) => x.function)
   const hasOriginals = spec && spec.sources.length > (status.actions?.incomparable?.length ?? 0)
   const hasReplays = status.replays || (me.value.role === 'admin' && status.actions?.replay)
   const parts = withWaitingTables(status.tables, judgedBy(status, connectors))
@@ -104,7 +106,7 @@ function Tabs(view: View & { changed: () => void }): JSX.Element {
     ),
     ...(me.value.records && { trace: <Trace status={status} /> }),
     ...(me.value.records && hasEvents && { deliveries: <Deliveries name={name} /> }),
-    ...(me.value.role === 'admin' && status.functions && { failed: <FailedInputs name={name} /> }),
+    ...(me.value.role === 'admin' && hasFunctions && { failed: <FailedInputs name={name} /> }),
     incidents: (
       <>
         <Incidents list={status.incidents ?? []} />

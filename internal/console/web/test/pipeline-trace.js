@@ -73,6 +73,6 @@ test('a user learns why a row is missing, why a mail was not sent, and what brok
   await verdict('warehouse', 'delivered')
 
   await follow('Failed inputs')
-  await page.getByText(/insert items \{"id":2,/).waitFor()
+  await page.getByText(/"data":\[\{"id":"2",/).waitFor()
   await inspect('failed-inputs')
 })
