@@ -75,7 +75,9 @@ func bursts(counts ...int) (seconds []int) {
 func (r *run) drain(t *testing.T, config map[string]string) (findings []connectors.Finding, err error) {
 	t.Helper()
 	s := &source{}
-	tc := connectors.SourceContext{TaskContext: connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}}
+	tc := connectors.SourceContext{
+		TaskContext: connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)},
+	}
 	tc.Findings = func(_ string, found []connectors.Finding) { findings = found }
 	tc.Offset = func(context.Context, map[string]any) (map[string]any, error) { return r.stored, nil }
 	if err := s.Open(t.Context(), tc); err != nil {

@@ -64,8 +64,11 @@ type recordPage struct {
 func findRecords(ctx context.Context, coll *mongo.Collection, after int64, limit int, projection bson.D,
 ) (*recordPage, error) {
 	command := bson.D{
-		{Key: "find", Value: coll.Name()}, {Key: "hint", Value: bson.D{{Key: "$natural", Value: 1}}},
-		{Key: "batchSize", Value: limit}, {Key: "singleBatch", Value: true}, {Key: "$_requestResumeToken", Value: true},
+		{Key: "find", Value: coll.Name()},
+		{Key: "hint", Value: bson.D{{Key: "$natural", Value: 1}}},
+		{Key: "batchSize", Value: limit},
+		{Key: "singleBatch", Value: true},
+		{Key: "$_requestResumeToken", Value: true},
 		{Key: "readConcern", Value: bson.D{{Key: "level", Value: "majority"}}},
 	}
 	if after > 0 {

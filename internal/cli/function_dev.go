@@ -284,7 +284,8 @@ func (s *devSession) reload(ctx context.Context, files []string) bool {
 	maps.Copy(env, s.project.env)
 	maps.Copy(env, s.env)
 	process, err := transform.Open(ctx, transform.Options{
-		Command: s.project.command(), Dir: s.project.home, Env: env, Config: s.config, StartTimeout: s.timeout, BatchTimeout: s.timeout,
+		Command: s.project.command(), Dir: s.project.home, Env: env, Config: s.config,
+		StartTimeout: s.timeout, BatchTimeout: s.timeout,
 		MaxRecords: 1000, MaxCrashes: 1, Connector: "dev", Logger: s.log, Usage: usage, Destination: s.destination,
 		AnyKind: true, Event: s.event, OnReport: s.screen.report,
 	})

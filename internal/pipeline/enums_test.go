@@ -17,13 +17,16 @@ func TestOnlyNewPipelinesGetEnumNames(t *testing.T) {
 		more                         string
 		hasNames, hasNote, isChanged bool
 	}{
-		"new":               {stored: healing(t, file("")), hasNames: true},
-		"new with numbers":  {stored: healing(t, file(", enums: numbers"))},
-		"released":          {stored: expanded(t, mustParse(t, file(""))), hasNote: true},
-		"released, names":   {stored: expanded(t, mustParse(t, file(""))), more: ", enums: names", hasNames: true, isChanged: true},
+		"new":              {stored: healing(t, file("")), hasNames: true},
+		"new with numbers": {stored: healing(t, file(", enums: numbers"))},
+		"released":         {stored: expanded(t, mustParse(t, file(""))), hasNote: true},
+		"released, names": {
+			stored: expanded(t, mustParse(t, file(""))), more: ", enums: names", hasNames: true, isChanged: true,
+		},
 		"released, numbers": {stored: expanded(t, mustParse(t, file(""))), more: ", enums: numbers"},
 	} {
-		edit, err := NewService(storedOnly{stored: x.stored}).prepare(t.Context(), mustParse(t, file(x.more+", retention: 2h")))
+		spec := mustParse(t, file(x.more+", retention: 2h"))
+		edit, err := NewService(storedOnly{stored: x.stored}).prepare(t.Context(), spec)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -202,7 +202,8 @@ func (p *planner) readSourceRules(ctx context.Context) *sourceRules {
 		})
 		if err != nil {
 			p.add(api.SeverityWarning, m.Part, connectors.Finding{
-				Code: connectors.CodeCheckFailed, Message: "The plan has not checked the collations and the time zone: " + err.Error(),
+				Code:    connectors.CodeCheckFailed,
+				Message: "The plan has not checked the collations and the time zone: " + err.Error(),
 			})
 		}
 	}

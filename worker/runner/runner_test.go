@@ -541,7 +541,8 @@ func TestRefusedCallStallsWithoutHanging(t *testing.T) {
 			live.look(false, 1)
 		}
 		if live.hung(5*time.Second) != nil || live.stall(10*time.Second, false, 1) == nil || live.retries() != "429" {
-			t.Errorf("hung: %v, stall: %v, cause: %q", live.hung(5*time.Second), live.stall(10*time.Second, false, 1), live.retries())
+			t.Errorf("hung: %v, stall: %v, cause: %q",
+				live.hung(5*time.Second), live.stall(10*time.Second, false, 1), live.retries())
 		}
 		live.Moved()
 		if live.stall(10*time.Second, false, 1) != nil || live.retries() != "" {

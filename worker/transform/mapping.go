@@ -152,7 +152,9 @@ func (e *expression) one(ctx context.Context, m *kafka.Fetched) pipe.Outcome {
 	default:
 		o := pipe.Outcome{Action: pipe.Replace, Records: make([]kafka.Message, len(made))}
 		for i, x := range made {
-			o.Records[i] = kafka.Message{Topic: x.Topic, Key: x.Key, Value: e.enums.fromStep(x.Value), TimestampMS: x.TimestampMS}
+			o.Records[i] = kafka.Message{
+				Topic: x.Topic, Key: x.Key, Value: e.enums.fromStep(x.Value), TimestampMS: x.TimestampMS,
+			}
 			for _, h := range x.Headers {
 				o.Records[i].Headers = append(o.Records[i].Headers, kafka.Header(h))
 			}

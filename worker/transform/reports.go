@@ -25,7 +25,9 @@ const (
 
 // reportsOf returns the messages for the reports of a batch. It turns a result with an unfit report into
 // a failure. The changes of a transaction share one result, whose reports count once.
-func reportsOf(function string, changes []*transformv1.Change, results []*transformv1.ChangeResult) (out []kafka.Message) {
+func reportsOf(
+	function string, changes []*transformv1.Change, results []*transformv1.ChangeResult,
+) (out []kafka.Message) {
 	for i, result := range results {
 		if len(result.Reports) == 0 || result.Action == transformv1.Action_ACTION_FAIL || changes[i].Sample {
 			continue

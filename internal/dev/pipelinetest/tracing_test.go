@@ -121,7 +121,7 @@ func tracedCommands(t *testing.T) map[string]string {
 	check(t, os.Symlink(modules, dir+"/sdk/node_modules"))
 	return map[string]string{
 		"go":         dir + "/function",
-		"python":     fmt.Sprintf("env PYTHONPATH=%s/python/src:%s/lib %s %[2]s/main.py", sdk, dir, python),
+		"python":     fmt.Sprintf("env PYTHONPATH=%s/python/src:%s/lib %s %[2]s/traced.py", sdk, dir, python),
 		"typescript": fmt.Sprintf("%s %s/main.mjs %[2]s/sdk/src/index.js", testkit.Program(t, "node"), dir),
 	}
 }

@@ -59,7 +59,9 @@ func BuildInto(ctx context.Context, dir string, o Options) (settings map[string]
 }
 
 // buildAnd passes the finished bundle's folder to deliver, and then removes it.
-func buildAnd(ctx context.Context, o Options, deliver func(bundle string) error) (settings map[string]string, err error) {
+func buildAnd(
+	ctx context.Context, o Options, deliver func(bundle string) error,
+) (settings map[string]string, err error) {
 	b := &builder{Options: o}
 	if b.Dir, err = filepath.EvalSymlinks(o.Dir); err != nil {
 		return nil, err

@@ -62,4 +62,6 @@ func (s *Store) Of(connector string) []api.FailedInput {
 	return found
 }
 
-func sizeOf(in *api.FailedInput) int { return len(in.Request) + len(in.Text) + len(in.Reason) + len(in.Key) }
+func sizeOf(in *api.FailedInput) int {
+	return len(in.Request) + len(in.Text) + len(in.Reason) + len(in.Key)
+}

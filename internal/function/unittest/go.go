@@ -56,16 +56,16 @@ func goTest(dir, name string, c *Case) (Test, error) {
 			call("_, err", given)
 		}
 	}
-	imports := ""
+	var imports strings.Builder
 	for _, pkg := range []string{"bytes", "context", "encoding/json", "math", "testing", "time"} {
 		if pkg == "testing" || usesPackage(body.String(), filepath.Base(pkg)) {
-			imports += strconv.Quote(pkg) + "\n"
+			imports.WriteString(strconv.Quote(pkg) + "\n")
 		}
 	}
 	title := "Test" + strings.ToUpper(name[:1]) + name[1:]
 	text, err := format.Source(fmt.Appendf(nil,
 		"package main\n\nimport (\n%s\nmillrace %q\n)\n\n%sfunc %s(t *testing.T) {\n%s}\n",
-		imports, "github.com/millrace/millrace/sdk/go", c.about("//"), title, &body))
+		imports.String(), "github.com/millrace/millrace/sdk/go", c.about("//"), title, &body))
 	// A name that ends with a system or processor, such as _linux, would be a build constraint.
 	return Test{Path: name + "_input_test.go", Command: "go test -run " + title, text: string(text)}, err
 }

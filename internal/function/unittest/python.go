@@ -21,9 +21,14 @@ var (
 
 // pythonImports has the import for each name that a test may use, in the order of their lines.
 var pythonImports = [][2]string{
-	{"asyncio.", "import asyncio"}, {"datetime.", "import datetime"}, {"importlib.", "import importlib"},
-	{"inspect.", "import inspect"}, {"json.", "import json"}, {"Decimal(", "from decimal import Decimal"},
-	{"Mock(", "from unittest.mock import Mock"}, {"millrace.", "import millrace"},
+	{"asyncio.", "import asyncio"},
+	{"datetime.", "import datetime"},
+	{"importlib.", "import importlib"},
+	{"inspect.", "import inspect"},
+	{"json.", "import json"},
+	{"Decimal(", "from decimal import Decimal"},
+	{"Mock(", "from unittest.mock import Mock"},
+	{"millrace.", "import millrace"},
 }
 
 // pythonSettle runs an async handler or a generator to its end.

@@ -119,9 +119,16 @@ func TestParseKey(t *testing.T) {
 		columns []string
 		want    string
 	}{
-		{"17", one, "id=17"}, {"id=17", one, "id=17"}, {"a=b,c", one, "id=a=b,c"},
-		{"1,2", two, "a=2, b=1"}, {"a=1, b=2", two, "a=1, b=2"}, {`"x,y",2`, two, "a=2, b=x,y"},
-		{"1", two, ""}, {"a=1,2", two, ""}, {"a=1,a=2", two, ""}, {`"1,2`, two, ""},
+		{"17", one, "id=17"},
+		{"id=17", one, "id=17"},
+		{"a=b,c", one, "id=a=b,c"},
+		{"1,2", two, "a=2, b=1"},
+		{"a=1, b=2", two, "a=1, b=2"},
+		{`"x,y",2`, two, "a=2, b=x,y"},
+		{"1", two, ""},
+		{"a=1,2", two, ""},
+		{"a=1,a=2", two, ""},
+		{`"1,2`, two, ""},
 	} {
 		if key, err := ParseKey(c.text, c.columns); key.String() != c.want || (err != nil) != (c.want == "") {
 			t.Errorf("%s: got %v, %v", c.text, key, err)

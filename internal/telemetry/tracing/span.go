@@ -63,6 +63,9 @@ func parse(traceparent []byte) context.Context {
 	return propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{Header: string(traceparent)})
 }
 
+// format returns a span's context as the value of a header.
+//
+//nolint:contextcheck // the context only carries the span
 func format(span trace.SpanContext) string {
 	carrier := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(trace.ContextWithSpanContext(context.Background(), span), carrier)
@@ -70,6 +73,8 @@ func format(span trace.SpanContext) string {
 }
 
 // startChild returns nil unless the parent is valid and sampled.
+//
+//nolint:contextcheck // the parent is in the message, and not in the task's context
 func (t *tracer) startChild(parent []byte, name string, options ...trace.SpanStartOption) trace.Span {
 	ctx := parse(parent)
 	if !trace.SpanContextFromContext(ctx).IsSampled() {

@@ -109,7 +109,7 @@ func (s *search) scan(ctx context.Context, topic string, bytesMax int64) (*findi
 			starts[tp] = end
 			break
 		} else if errors.Is(err, errBudget) || err != nil && ctx.Err() != nil {
-			return out, nil
+			return out, nil //nolint:nilerr // the extent says that a limit has ended the search
 		} else if err != nil {
 			return nil, err
 		}

@@ -2,11 +2,12 @@
 
 import sys
 
-from millrace import RowChange, Transaction, on_change, on_transaction
 from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
 from opentelemetry.propagate import extract
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
+
+from millrace import RowChange, Transaction, on_change, on_transaction
 
 provider = TracerProvider()
 provider.add_span_processor(SimpleSpanProcessor(OTLPSpanExporter()))
