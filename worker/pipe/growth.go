@@ -18,14 +18,19 @@ type growth struct {
 	finished     int
 	measuredFrom time.Time
 	askedAt      time.Time
+	// congestedAt is the latest time at which the handler was much slower than it can be.
+	congestedAt time.Time
 }
 
 // allows reports whether one more instance may start. The pool asks while all instances are full.
-func (g *growth) allows(now time.Time, up, starting int) bool {
+func (g *growth) allows(now time.Time, up, starting int, isCongested bool) bool {
 	if up < g.from || now.Sub(g.askedAt) > startAgain { // the backlog is a new one
 		*g = growth{}
 	}
 	g.askedAt = now
+	if isCongested {
+		g.congestedAt = now
+	}
 	switch {
 	case up+starting < g.to:
 		return true
@@ -40,7 +45,8 @@ func (g *growth) allows(now time.Time, up, starting int) bool {
 	}
 	rate, added := float64(g.finished)/elapsed.Seconds(), min(up, 2*(up-g.from))
 	// The new instances have helped if the rate has grown by half of their share.
-	if hasHelped := rate*float64(g.from) >= g.rate*float64(up+g.from)/2; !hasHelped {
+	hasHelped := rate*float64(g.from) >= g.rate*float64(up+g.from)/2
+	if !hasHelped || now.Sub(g.congestedAt) < rateTime {
 		if elapsed < startAgain {
 			return false
 		}

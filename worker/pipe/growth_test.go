@@ -23,12 +23,37 @@ func TestInstancesGrowWhileTheyHelp(t *testing.T) {
 			}
 			g.finished += 100 * min(up, room)
 			up, starting = up+starting, 0
-			for g.allows(time.UnixMilli(int64(100*tick)), up, starting) {
+			for g.allows(time.UnixMilli(int64(100*tick)), up, starting, false) {
 				starting++
 			}
 		}
 		if up < c.lateMin || up > c.lateMax {
 			t.Errorf("%+v: %d instances at the end", c, up)
 		}
+	}
+}
+
+// On a busy machine the rate varies so much that new instances seem to help.
+func TestInstancesGrowSlowlyWhileCallsQueue(t *testing.T) {
+	t.Parallel()
+	var g growth
+	var s speed
+	up := 1
+	for tick := range 100 {
+		now := time.UnixMilli(int64(100 * tick))
+		s.noteProfile(now, Profile{Concurrency: 500, ChangeTime: time.Duration(up) * 50 * time.Millisecond}, false)
+		g.finished += 100 * up
+		starting := 0
+		for g.allows(now, up, starting, s.isCongested()) {
+			starting++
+		}
+		up += starting
+	}
+	if up > 4 {
+		t.Errorf("%d instances after 10 s", up)
+	}
+	s.noteCallTime(time.UnixMilli(10_000), 1200*time.Millisecond)
+	if size := s.sharedCallSize(time.UnixMilli(10_000)); size != sharedMax {
+		t.Errorf("a slow call among slow calls has left %d changes in a call", size)
 	}
 }

@@ -353,7 +353,7 @@ func (p *pool) run(in *instance, c *call) error {
 		p.showRetry(now, err)
 	default:
 		if !in.isRetired {
-			p.speed.noteProfile(profile, p.backlog.isSerial)
+			p.speed.noteProfile(now, profile, p.backlog.isSerial)
 		}
 		p.speed.observe(c, out, now.Sub(began))
 		p.instances.growth.finished += c.jobs.Changes

@@ -60,7 +60,10 @@ func (p *pool) needsInstance(now time.Time) bool {
 	case p.workTime()/float64(set.count()) <= float64(set.startTime):
 		return false
 	}
-	return !p.scale.Auto || !p.speed.waitsBriefly() || set.growth.allows(now, len(set.up), set.starting)
+	if !p.scale.Auto || !p.speed.waitsBriefly() {
+		return true
+	}
+	return set.growth.allows(now, len(set.up), set.starting, p.speed.isCongested())
 }
 
 // start launches an instance. The result is closed when it is up, or when the others do without it.
@@ -114,7 +117,7 @@ func (p *pool) adopt(f Function, plan *Plan, startTime time.Duration) {
 	in.digest = plan.Digest
 	p.instances.up, p.instances.startTime = append(p.instances.up, in), startTime
 	if plan == p.plan {
-		p.speed.noteProfile(ProfileOf(f), p.backlog.isSerial)
+		p.speed.noteProfile(time.Now(), ProfileOf(f), p.backlog.isSerial)
 		p.work.noteFunction(f)
 	} else {
 		p.instances.retire(in)

@@ -21,6 +21,11 @@ const (
 	sharedMax, sharedTime = 16, 2 * time.Millisecond
 	// stragglerPause is how long a call of more than stuckTime keeps changes from sharing calls.
 	stragglerPause = time.Minute
+	// stragglerFactor is how many times the handler's usual time such a call must take. On a busy
+	// machine all calls are slow, and a call for each change would add to the load.
+	stragglerFactor = 10
+	// bestMemory is how long the handler's best time counts.
+	bestMemory = 30 * time.Second
 )
 
 // speed estimates the cost of a function's changes, and sizes its calls.
@@ -31,19 +36,30 @@ type speed struct {
 	// concurrency and changeTime come from the latest Profile.
 	concurrency int
 	changeTime  time.Duration
+	// bestTime is the lowest recent changeTime, which was seen at bestAt.
+	bestTime time.Duration
+	bestAt   time.Time
 	// stragglerAt is the latest time at which a call had taken more than stuckTime.
 	stragglerAt time.Time
 }
 
-func (s *speed) noteProfile(p Profile, isSerial bool) {
+func (s *speed) noteProfile(now time.Time, p Profile, isSerial bool) {
 	s.concurrency = p.Concurrency
 	if isSerial {
 		s.concurrency = min(p.Concurrency, 1)
 	}
-	if p.ChangeTime > 0 {
-		s.changeTime = p.ChangeTime
+	if p.ChangeTime == 0 {
+		return
+	}
+	s.changeTime = p.ChangeTime
+	if s.changeTime <= s.bestTime || now.Sub(s.bestAt) > bestMemory {
+		s.bestTime, s.bestAt = s.changeTime, now
 	}
 }
+
+// isCongested reports whether the handler takes much longer than it can. Its calls then queue for the
+// service or for a processor, and further calls would only lengthen that queue.
+func (s *speed) isCongested() bool { return s.changeTime > s.bestTime*3/2 }
 
 // waits reports whether each message should get a call of its own, beside others.
 func (s *speed) waits() bool {
@@ -51,7 +67,7 @@ func (s *speed) waits() bool {
 }
 
 // waitsBriefly reports whether the function is known to wait, and finishes several calls a second.
-func (s *speed) waitsBriefly() bool { return s.waits() && s.changeTime > 0 && s.changeTime < briefWait }
+func (s *speed) waitsBriefly() bool { return s.waits() && s.bestTime > 0 && s.bestTime < briefWait }
 
 // sharedCallSize returns how many changes of a waiting function should share a call. A call ends with
 // its slowest change, so a function with stragglers gets a call for each change.
@@ -59,13 +75,13 @@ func (s *speed) sharedCallSize(now time.Time) int {
 	if !s.waitsBriefly() || now.Sub(s.stragglerAt) < stragglerPause {
 		return 1
 	}
-	finished := int(time.Duration(s.concurrency) * sharedTime / s.changeTime)
+	finished := int(time.Duration(s.concurrency) * sharedTime / s.bestTime)
 	return max(1, min(finished, s.concurrency/sharedMax, sharedMax))
 }
 
 // noteCallTime takes the time of a call, which may still be open.
 func (s *speed) noteCallTime(now time.Time, took time.Duration) {
-	if took > stuckTime {
+	if took > stuckTime && took > stragglerFactor*s.changeTime {
 		s.stragglerAt = now
 	}
 }

@@ -33,6 +33,7 @@ func (t *trial) shardedFleets(ctx context.Context, variant string) error {
 		if err != nil {
 			return err
 		}
+		t.env.profile = "" // only one worker can have the port
 		bursts = append(bursts, func() (float64, error) { return c.measureBurst(ctx, t.options.changes) })
 	}
 	for round := range t.options.rounds {
