@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
@@ -36,6 +35,7 @@ func (d *definition) expand(l *layout) []Member {
 		x.addTarget(t, streams)
 	}
 	x.addTransactionKeys()
+	x.addReportKeys()
 	placeOnUpgradedWorkers(x.members)
 	placeFormats(x.members)
 	members, _ := d.withOldRows(x.members)
@@ -125,10 +125,6 @@ func (x *expansion) addTarget(t target, streams []string) {
 	c := x.targetConfig(t, streams)
 	if list := joinList(embed(c, steps[outside:]), x.addRouter(c, t), c[transformsKey]); list != "" {
 		c[transformsKey] = list
-	}
-	if t.Function != "" && len(x.spec.Reports) > 0 {
-		c[transformsKey+"."+aliasFunction+"."+transform.ReportsTopic] = reportsTopic(x.topicPrefix, x.spec.Name)
-		c[config.PlacementLabels] = joinList(c[config.PlacementLabels], config.ReportsLabel+"=true")
 	}
 	if endless := retryPrefix + "timeout"; c[endless] == "-1" && t.Config[endless] == "" {
 		delete(c, endless) // it would also apply to the target's errors, and the sink retries the table anyway

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
@@ -34,6 +35,29 @@ func carrierSpec(spec api.PipelineSpec, topicPrefix string) api.PipelineSpec {
 			Table: strings.ReplaceAll(spec.Name, "-", "_") + "_reports",
 		}},
 	}
+}
+
+// addReportKeys gives the topic of the reports to each connector that calls a target's function.
+func (x *expansion) addReportKeys() {
+	if len(x.spec.Reports) == 0 {
+		return
+	}
+	for _, m := range x.members {
+		if prefix, calls := m.targetFunctionPrefix(); calls {
+			m.Config[prefix+transform.ReportsTopic] = reportsTopic(x.topicPrefix, x.spec.Name)
+			m.Config[config.PlacementLabels] = joinList(m.Config[config.PlacementLabels], config.ReportsLabel+"=true")
+		}
+	}
+}
+
+// targetFunctionPrefix returns the prefix of the keys of a target's function, if the member calls it.
+// With on_error: park, a step does so instead of the sink.
+func (m Member) targetFunctionPrefix() (prefix string, calls bool) {
+	if m.callsTarget() {
+		return "", true
+	}
+	prefix = transformsKey + "." + aliasFunction + "."
+	return prefix, m.Config[prefix+transform.Destination] == "true"
 }
 
 func checkReports(spec api.PipelineSpec) error {
