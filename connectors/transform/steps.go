@@ -21,6 +21,7 @@ const (
 	Destination    = "function.destination"
 	EnumNames      = "function.enum.names"
 	ReportsTopic   = "function.reports.topic"
+	ReportsTarget  = "function.reports.target"
 )
 
 // ReportKey is the column that identifies a row in ReportsTopic.
@@ -89,6 +90,11 @@ func stepKeys() []configdef.Key {
 			Name: ReportsTopic, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Function",
 			Rows: configdef.RowsStay,
 			Doc:  "Existing topic for the rows that the function reports, as JSON. Pipelines set this key for their reports.",
+		},
+		{
+			Name: ReportsTarget, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Function",
+			Rows: configdef.RowsStay, Hidden: true,
+			Doc: "Name with which the ids of the function's reports begin. Pipelines set this key to the target's name.",
 		},
 		{
 			Name: Runtime, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Function",

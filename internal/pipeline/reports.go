@@ -45,6 +45,7 @@ func (x *expansion) addReportKeys() {
 	for _, m := range x.members {
 		if prefix, calls := m.targetFunctionPrefix(); calls {
 			m.Config[prefix+transform.ReportsTopic] = reportsTopic(x.topicPrefix, x.spec.Name)
+			m.Config[prefix+transform.ReportsTarget] = m.Part
 			m.Config[config.PlacementLabels] = joinList(m.Config[config.PlacementLabels], config.ReportsLabel+"=true")
 		}
 	}

@@ -184,7 +184,7 @@ func (s *session) readChanges(c *changeCall, records []kafka.Fetched, r *transfo
 	if err := checkChangeResults(&c.batch, r); err != nil {
 		return err
 	}
-	got.reports = reportsOf(s.name, c.batch.Changes, r.Results)
+	got.reports = reportsOf(reporter{target: s.opts.target, function: s.name}, c.batch.Changes, r.Results)
 	got.handlerTime, got.stuck = time.Duration(r.HandlerTimeNs), r.Stuck
 	for i, result := range r.Results {
 		if result.Late {

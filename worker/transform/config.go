@@ -195,6 +195,7 @@ func optionsOf(v configdef.Values, d runner.Deps) (Options, error) {
 		Transactions:  v.Bool(spec.Transactions),
 		Renames:       v.List(spec.Renames),
 		reports:       newReportWriter(v, d),
+		target:        v.String(spec.ReportsTarget),
 		failures:      newFailureKeeper(d),
 		enums:         enumSpellingOf(v, d.Converters),
 		Connector:     d.Connector,

@@ -23,16 +23,28 @@ const (
 	reportTimeout  = 30 * time.Second
 )
 
+// reporter is a function that reports. target is empty outside a pipeline.
+type reporter struct{ target, function string }
+
+// idOf returns the id of a change's nth report. All targets of a topic see the same ids of changes.
+func (r reporter) idOf(cause *transformv1.Change, nth int) string {
+	id := cause.Id + "-" + strconv.Itoa(nth+1)
+	if r.target == "" {
+		return id
+	}
+	return r.target + ":" + id
+}
+
 // reportsOf returns the messages for the reports of a batch. It turns a result with an unfit report into
 // a failure. The changes of a transaction share one result, whose reports count once.
 func reportsOf(
-	function string, changes []*transformv1.Change, results []*transformv1.ChangeResult,
+	by reporter, changes []*transformv1.Change, results []*transformv1.ChangeResult,
 ) (out []kafka.Message) {
 	for i, result := range results {
 		if len(result.Reports) == 0 || result.Action == transformv1.Action_ACTION_FAIL || changes[i].Sample {
 			continue
 		}
-		own, err := encodeReports(function, changes[i], result.Reports)
+		own, err := encodeReports(by, changes[i], result.Reports)
 		result.Reports = nil
 		if err != nil {
 			result.Action, result.Changes, result.Reason = transformv1.Action_ACTION_FAIL, nil, err.Error()
@@ -43,13 +55,13 @@ func reportsOf(
 }
 
 // encodeReports returns a JSON object for each report. Its id is the same if the call is repeated.
-func encodeReports(function string, cause *transformv1.Change, reports []*transformv1.Change) ([]kafka.Message, error) {
+func encodeReports(by reporter, cause *transformv1.Change, reports []*transformv1.Change) ([]kafka.Message, error) {
 	var out []kafka.Message
 	for n, report := range reports {
-		id := []byte(cause.Id + "-" + strconv.Itoa(n+1))
+		id := []byte(by.idOf(cause, n))
 		row := change.Row{
 			{Name: spec.ReportKey, Type: change.Text, Value: id},
-			{Name: "report_function", Type: change.Text, Value: []byte(function)},
+			{Name: "report_function", Type: change.Text, Value: []byte(by.function)},
 		}
 		for _, f := range report.Row {
 			if slices.ContainsFunc(row, func(other *change.Field) bool { return other.Name == f.Name }) {

@@ -75,6 +75,8 @@ type Options struct {
 	enums      enumSpelling
 	reports    *reportWriter
 	failures   *failureKeeper
+	// target is the value of function.reports.target.
+	target string
 	// OnReport, if set, gets each row that a handler reports, as a JSON object.
 	OnReport func(row []byte)
 	// OldRows is the value of transform.old.rows.

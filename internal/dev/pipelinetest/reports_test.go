@@ -1,0 +1,42 @@
+package pipelinetest
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/millrace/millrace/internal/dev/testkit"
+)
+
+const reportingHandler = `
+import urllib.request
+from millrace import ConfigKey, on_change
+
+@on_change(name="check", config=[ConfigKey("url")])
+def handle(change, config):
+    change.report({"order_id": change.row["id"], "shadow": False})
+    if config.get("url"):
+        change.report({"order_id": change.row["id"], "shadow": True})
+        urllib.request.urlopen(config["url"]).close()
+`
+
+// startReports runs a pipeline p whose targets call reportingHandler. file lacks the key reports.
+func startReports(t *testing.T, targets string) (r *recipeRun, checks *database, file string) {
+	testkit.Integration(t, "PostgreSQL and Python")
+	t.Parallel()
+	r, checks = &recipeRun{source: sourceServer(t, "postgres")(t), node: startNode(t)}, postgresDatabase(t, "")
+	r.deployPythonText("check", reportingHandler, "")
+	r.write("CREATE TABLE orders (id int PRIMARY KEY)")
+	file = fmt.Sprintf("pipeline: p\nsources: [{url: %q}]\ntargets: [%s]\n", r.source.url(), targets)
+	r.apply(file + fmt.Sprintf("reports: [{url: %q}]\n", checks.url()))
+	r.wait("p")
+	return r, checks, file
+}
+
+func TestReportsOfSeveralTargets(t *testing.T) {
+	r, checks, _ := startReports(t,
+		"{name: a, function: check}, {name: b, function: check}, {name: c, function: check, on_error: park}")
+	r.write("INSERT INTO orders VALUES (1)")
+	r.wait("p")
+	requireTexts(t, "the reports", checks.texts(t, "SELECT left(report_id, 2) FROM p_reports ORDER BY 1"),
+		"a:", "b:", "c:")
+}
