@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
@@ -22,6 +23,8 @@ import (
 const (
 	carrierSuffix    = "-reports"
 	carrierStartTime = 30 * time.Second
+	// carrierDrainTime limits the wait of an edit that removes the reports.
+	carrierDrainTime = 15 * time.Second
 )
 
 func reportsTopic(topicPrefix, pipeline string) string { return topicPrefix + pipeline + ".reports" }
@@ -155,6 +158,58 @@ func (s *Service) awaitCarrier(ctx context.Context, owner string) error {
 				"again when it runs", owner, carrierSuffix)
 		}
 	}
+}
+
+// retireCarrier deletes the carrier of a pipeline that no longer has reports, after it has delivered
+// the earlier ones. If that takes too long, the carrier stays as an ordinary pipeline.
+func (s *Service) retireCarrier(ctx context.Context, owner string) []api.Leftover {
+	if s.carrierOf(owner) == nil {
+		return nil
+	}
+	if s.drainCarrier(ctx, owner) {
+		return s.deleteCarrier(ctx, owner, false)
+	}
+	name := owner + carrierSuffix
+	return []api.Leftover{{
+		Message: fmt.Sprintf("The pipeline %s still exists, because it may have reports to deliver.", name),
+		Fix: fmt.Sprintf("Run %s, and then %s.", shell.Command("millrace pipeline wait", name),
+			shell.Command("millrace pipeline delete", name)),
+	}}
+}
+
+// drainCarrier reports whether the last reports of a pipeline arrive in time.
+func (s *Service) drainCarrier(ctx context.Context, owner string) bool {
+	ctx, cancel := context.WithTimeout(ctx, carrierDrainTime)
+	defer cancel()
+	for s.mayStillReport(owner) {
+		if backoff.Sleep(ctx, syncPoll) != nil {
+			return false
+		}
+	}
+	for token := int64(0); ctx.Err() == nil; {
+		carried, err := s.Sync(ctx, owner+carrierSuffix, token)
+		if err != nil {
+			return false
+		}
+		if carried.Done || carried.Final {
+			return carried.Done
+		}
+		token = carried.Token
+	}
+	return false
+}
+
+// mayStillReport reports whether a task may still call a target's function with its former config.
+func (s *Service) mayStillReport(owner string) bool {
+	p, err := s.Get(owner)
+	if err != nil {
+		return true
+	}
+	o := s.observe(p)
+	return slices.ContainsFunc(p.Members, func(m Member) bool {
+		_, calls := m.targetFunctionPrefix()
+		return calls && m.State == running && !o.reports[m.Name].Current
+	})
 }
 
 // deleteCarrier deletes the carrier of a pipeline, if there is one.

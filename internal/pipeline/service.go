@@ -148,7 +148,7 @@ func (s *Service) put(ctx context.Context, spec api.PipelineSpec, createOnly boo
 	out := c.next.Describe()
 	out.Leftovers, err = s.carryOut(ctx, c)
 	if err == nil && len(c.old.Spec.Reports) > 0 && len(spec.Reports) == 0 {
-		out.Leftovers = append(out.Leftovers, s.deleteCarrier(ctx, spec.Name, false)...)
+		out.Leftovers = append(out.Leftovers, s.retireCarrier(ctx, spec.Name)...)
 	}
 	return out, err
 }

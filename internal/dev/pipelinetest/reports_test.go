@@ -2,8 +2,10 @@ package pipelinetest
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
@@ -39,4 +41,27 @@ func TestReportsOfSeveralTargets(t *testing.T) {
 	r.wait("p")
 	requireTexts(t, "the reports", checks.texts(t, "SELECT left(report_id, 2) FROM p_reports ORDER BY 1"),
 		"a:", "b:", "c:")
+}
+
+func TestRemovedReportsArrive(t *testing.T) {
+	r, checks, file := startReports(t, "{function: check}")
+	hasCarrier := func() bool { return strings.Contains(string(output(t, r.pipeline("list"))), "p-reports") }
+	output(t, r.pipeline("pause", "p-reports"))
+	r.awaitStatus("p", "carries the reports, and is paused")
+	r.write("INSERT INTO orders VALUES (1)")
+	r.awaitTrace("orders", "1", "target", api.VerdictDelivered, "", "")
+	r.apply(file)
+	output(t, r.pipeline("resume", "p-reports"))
+	r.wait("p-reports")
+	requireTexts(t, "the reports", checks.texts(t, "SELECT order_id::text FROM p_reports"), "1")
+
+	r.apply(file + fmt.Sprintf("reports: [{url: %q}]\n", checks.url()))
+	r.wait("p")
+	r.write("INSERT INTO orders VALUES (2)")
+	r.awaitTrace("orders", "2", "target", api.VerdictDelivered, "", "")
+	r.apply(file)
+	requireTexts(t, "the reports", checks.texts(t, "SELECT order_id::text FROM p_reports ORDER BY 1"), "1", "2")
+	if hasCarrier() {
+		t.Error("the carrier stays, although it has delivered all reports")
+	}
 }
