@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -29,6 +30,9 @@ type Feed struct {
 	RemovedMS int64 `json:"removed_ms,omitempty"`
 	// SelectionMS is the last edit of the steps or the condition inside the sink.
 	SelectionMS int64 `json:"selection_ms,omitempty"`
+	// ChoiceMS is the last edit that may have changed which changes the target gets: of its tables,
+	// origins, condition or steps, in any of its connectors.
+	ChoiceMS int64 `json:"choice_ms,omitempty"`
 	// WholeMS is the last edit that has let the target take the transactions of further tables.
 	WholeMS int64 `json:"whole_ms,omitempty"`
 	// Replay is nil unless one runs.
@@ -114,6 +118,9 @@ func nextFeeds(old, next *Pipeline, now time.Time, committed func([]Member) offs
 		if !maps.Equal(rowRules(former), rowRules(sink)) {
 			feed.SelectionMS = now.UnixMilli()
 		}
+		if !maps.Equal(old.choiceRules(former), next.choiceRules(sink)) {
+			feed.ChoiceMS = now.UnixMilli()
+		}
 		if widensTransactions(old, next, sink.Name) {
 			feed.WholeMS = now.UnixMilli()
 		} else if !sink.takesTransactions() {
@@ -153,6 +160,16 @@ func rowRules(members ...Member) settings {
 				rules[m.Name+" "+key] = value
 			}
 		}
+	}
+	return rules
+}
+
+// choiceRules returns the keys that decide which changes a target gets. Its tables and origins are no
+// rowRules, because they apply to whole messages, and so change no row and no id.
+func (p *Pipeline) choiceRules(sink Member) settings {
+	rules := rowRules(membersOf(p.Members, sink.Part)...)
+	for _, key := range []string{config.StreamTables, transformsKey + "." + aliasSelect + ".origins"} {
+		rules[key] = sink.Config[key]
 	}
 	return rules
 }

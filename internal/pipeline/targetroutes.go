@@ -44,7 +44,7 @@ func (p *Pipeline) TargetRoutes(c Cluster) (routes []TargetRoute, _ error) {
 				chain = chain[:at+1]
 			}
 			r := TargetRoute{Source: chain[0].Part, Target: sink.Part, Feed: feeds[sink.Name]}
-			r.EditedMS = max(r.Feed.SelectionMS, latestEdits(c, chain[1:]...).FunctionMS)
+			r.EditedMS = max(r.Feed.SelectionMS, r.Feed.ChoiceMS, latestEdits(c, chain[1:]...).FunctionMS)
 			if t.endpoint.Target.Events {
 				r.Origins = t.origins()
 			}

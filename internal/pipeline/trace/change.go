@@ -97,7 +97,7 @@ func (a attempt) infer() api.Verdict {
 	case waits:
 		return obstacle
 	case a.TimeMS < a.EditedMS:
-		return unknown("%s has passed the change, but a step or the condition was edited since", a.Stage.Name)
+		return unknown("%s has passed the change, but the target or a step was added or edited since", a.Stage.Name)
 	case isFiltered:
 		return filter
 	}
