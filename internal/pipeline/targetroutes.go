@@ -19,7 +19,7 @@ type TargetRoute struct {
 	// Origins is nil for a copy.
 	Origins []string
 	Feed    Feed
-	// EditedMS is the last edit of the target's steps or condition, or of a function on the route.
+	// EditedMS is the time before which the route may have treated changes differently, or 0.
 	EditedMS int64
 }
 
@@ -44,7 +44,7 @@ func (p *Pipeline) TargetRoutes(c Cluster) (routes []TargetRoute, _ error) {
 				chain = chain[:at+1]
 			}
 			r := TargetRoute{Source: chain[0].Part, Target: sink.Part, Feed: feeds[sink.Name]}
-			r.EditedMS = max(r.Feed.SelectionMS, r.Feed.ChoiceMS, latestEdits(c, chain[1:]...).FunctionMS)
+			r.EditedMS = lastEditOf(c, chain, feeds[sink.Name], sink.canReplay())
 			if t.endpoint.Target.Events {
 				r.Origins = t.origins()
 			}
@@ -61,6 +61,20 @@ func (p *Pipeline) TargetRoutes(c Cluster) (routes []TargetRoute, _ error) {
 		}
 	}
 	return routes, nil
+}
+
+// lastEditOf returns TargetRoute.EditedMS for a chain that begins with its source. Copies and audit logs
+// have no feed, so any change of their configs counts.
+func lastEditOf(c Cluster, chain []Member, feed Feed, hasFeed bool) int64 {
+	own := latestEdits(c, chain[1:]...)
+	editedMS := max(own.FunctionMS, feed.SelectionMS, feed.ChoiceMS)
+	if feed.Joined == nil { // only the time says where the target has begun
+		editedMS = max(editedMS, feed.JoinedMS)
+	}
+	if changedMS := max(own.CreatedMS, own.ConfigMS); !hasFeed && changedMS > latestEdits(c, chain[0]).CreatedMS {
+		editedMS = max(editedMS, changedMS)
+	}
+	return editedMS
 }
 
 func (m Member) callsTarget() bool {

@@ -46,3 +46,19 @@ func TestRoutesKnowEditsOfTheChoice(t *testing.T) {
 		}
 	}
 }
+
+func TestRoutesWithoutFeedUseTheTimesOfConnectors(t *testing.T) {
+	t.Parallel()
+	p := healing(t, `{pipeline: p, sources: [{url: 'postgres://u@db/a'}],
+		targets: [{name: copy, url: 'postgres://u@db/b'}, {name: audit, url: 'audit+postgres://u@db/c'}]}`)
+	for own, want := range map[EditTimes]int64{
+		{CreatedMS: 2, ConfigMS: 2}: 0, {CreatedMS: 2, ConfigMS: 7}: 7, {CreatedMS: 5, ConfigMS: 4}: 5,
+	} {
+		for _, target := range []string{"copy", "audit"} {
+			times := map[string]EditTimes{p.End("source").Name: {CreatedMS: 2, ConfigMS: 9}, p.End(target).Name: own}
+			if got := editedMSOf(t, p, times, target); got != want {
+				t.Errorf("%s with %+v: got %d, want %d", target, own, got, want)
+			}
+		}
+	}
+}

@@ -299,3 +299,29 @@ func TestTraceThroughSteps(t *testing.T) {
 		t.Errorf("the traces have called the function %d times", after-before)
 	}
 }
+
+// TestTraceAfterEdits asks for changes that a target has passed before its edit, or before its start.
+func TestTraceAfterEdits(t *testing.T) {
+	testkit.Integration(t, "PostgreSQL")
+	t.Parallel()
+	source, n := sourceServer(t, "postgres")(t), startNode(t)
+	execute(t, source.db, "CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1)")
+	logs, hook := postgresDatabase(t, "").url(), rejectingEndpoint(0, "")(n).keys
+	apply := func(ofAudit, ofHook, added string) {
+		n.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], targets: [{name: audit, url: "audit+%s"%s},
+			{name: hook, %s%s}%s]}`, source.url(), logs, ofAudit, hook, ofHook, added))
+		n.wait("p")
+	}
+	apply(", when: 'row.id != 2'", ", origins: [reload]", "")
+	execute(t, source.db, "INSERT INTO orders VALUES (2), (3)")
+	n.wait("p")
+	n.awaitTrace("orders", "2", "audit", api.VerdictFiltered, api.CauseWhen, "")
+	n.awaitTrace("orders", "2", "hook", api.VerdictFiltered, api.CauseOrigins, "")
+	apply("", ", origins: [log]", fmt.Sprintf(`, {name: late, origins: [log], url: "audit+%s"}`,
+		postgresDatabase(t, "").url()))
+	execute(t, source.db, "INSERT INTO orders VALUES (4)")
+	for _, target := range []string{"audit", "hook", "late"} {
+		n.awaitTrace("orders", "4", target, api.VerdictDelivered, "", "")
+		n.awaitTrace("orders", "2", target, api.VerdictUnknown, "", "added or edited")
+	}
+}

@@ -319,7 +319,7 @@ var pipelineShards = []suite{
 		tests: selection{pipelinetest: `
 			TestEventTargets TestPluginAndKafkaTargets TestNotifications
 			TestFromFailureToFix TestLargeReloadWaitsForConfirmation TestStatusCountsRepeatedCalls TestTargetFormat
-			TestReportsOfSeveralTargets TestRemovedReportsArrive
+			TestReportsOfSeveralTargets TestRemovedReportsArrive TestTraceAfterEdits
 			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
 			TestTruncationInAllPartitions TestKeyOfSharedStep TestURLsArriveAsWritten
 			TestTraceMissingRow TestTraceUnsentMail TestTraceThroughSteps TestBusyReceivers TestQueuesDown

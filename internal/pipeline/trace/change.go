@@ -141,6 +141,8 @@ func (a attempt) judgePassed() api.Verdict {
 			name, a.Steps.Step, a.Steps.Why)
 	case !a.isLast:
 		return unknown("%s has passed the change, but the searched part of its output has no matching change", name)
+	case a.Offset < a.Described:
+		return unknown("%s has passed the change, but may have left it to the table's first load", name)
 	case wasSkipPossible:
 		return unknown("%s has passed the change, but a user has skipped changes of the table since", name)
 	case a.Doubt != "":

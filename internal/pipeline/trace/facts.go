@@ -36,6 +36,8 @@ type Stage struct {
 	Name string
 	// Passed is the committed offset in the topic. Joined is the offset at which the reading has begun.
 	Passed, Joined int64
+	// Described follows the table's first event in a sink of events with loads. It may skip earlier changes.
+	Described int64
 	// Doubt completes "…, but" for a stage that may leave out changes by itself.
 	Doubt string
 	// Obstacles of the whole stage, and of the table.

@@ -29,6 +29,7 @@ func TestJudgeChange(t *testing.T) {
 		"other tables":  {target: Target{Excludes: true}, want: "filtered/target-tables"},
 		"origins":       {target: Target{Origins: []string{"load"}}, want: "filtered/origins"},
 		"joined later":  {stage: Stage{Passed: 20, Joined: 11}, want: "filtered/before-target"},
+		"before a load": {stage: Stage{Passed: 20, Described: 11}, want: "unknown/"},
 		"dropped":       {stage: Stage{Passed: 11}, steps: Drops, want: "filtered/step"},
 		"left a filter": {stage: Stage{Passed: 11}, steps: Deletes, want: "filtered/step"},
 		"a delete is an event": {

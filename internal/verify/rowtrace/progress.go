@@ -121,8 +121,10 @@ func (rd *reader) readNotes(s *trace.Stage, hop pipeline.Hop, topic string, note
 	r := rd.row
 	rd.note = parked.ReadSinkTable(notes, topic, r.Table)
 	s.IsTablePaused = rd.Origins == nil && slices.Contains(r.Pipeline.Spec.Paused, r.Table)
-	if hop.Config[config.StreamLate] != "" && rd.Origins == nil {
+	if isLate := hop.Config[config.StreamLate] != ""; isLate && rd.Origins == nil {
 		s.Joined = rd.note.Joined
+	} else if isLate {
+		s.Described = rd.note.Joined
 	}
 	if len(parked.TransactionsOfSink(notes)) > 0 {
 		s.Doubt = "it holds back failed transactions, which millrace pipeline parked list shows"
