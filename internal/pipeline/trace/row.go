@@ -44,9 +44,27 @@ func judgeRow(s Source, t Target, changes []api.Verdict) api.Verdict {
 		return v
 	}
 	if v, found := latest(changes); found {
+		if doubt := s.doubt(); v.State == api.VerdictDelivered && doubt != "" {
+			return unknown("the row's last change in Kafka was delivered, but %s", doubt)
+		}
 		return v
 	}
 	return judgeUnseenRow(s, t)
+}
+
+// doubt says why Kafka may lack the row's latest change, or returns "".
+func (s Source) doubt() string {
+	switch {
+	case s.IsPaused:
+		return "the source is paused"
+	case s.Trouble != "":
+		return "the source has a problem: " + s.Trouble
+	case s.Steps.Result == Fails:
+		return s.Steps.Step + " fails on the row as it is now"
+	case s.Steps.Result == NotRun:
+		return s.Steps.Step + " may have dropped a later one. The trace cannot run that step, because " + s.Steps.Why
+	}
+	return ""
 }
 
 // latest returns the newest change that was meant for the target. An unfinished one comes first,

@@ -106,6 +106,12 @@ func TestJudgeRow(t *testing.T) {
 		"behind another row":  {source: Source{Key: "id=2", Waits: failed}, want: "waiting/step-queue"},
 		"the failure first":   {changes: []api.Verdict{delivered, rejected, waiting}, want: "rejected/"},
 		"another's reload":    {changes: []api.Verdict{delivered, foreign}, want: "delivered/"},
+		"paused source":       {source: Source{IsPaused: true}, changes: []api.Verdict{delivered}, want: "unknown/"},
+		"failed source":       {source: Source{Trouble: "down"}, changes: []api.Verdict{delivered}, want: "unknown/"},
+		"paused and waiting":  {source: Source{IsPaused: true}, changes: []api.Verdict{waiting}, want: "waiting/"},
+		"the source may drop": {
+			source: Source{Steps: Passage{Result: NotRun}}, changes: []api.Verdict{delivered}, want: "unknown/",
+		},
 	} {
 		if v := JudgeRow(c.source, c.target, c.changes); describe(v) != c.want {
 			t.Errorf("%s: got %+v, want %s", name, v, c.want)
