@@ -60,7 +60,7 @@ func (s *Service) confirmReloads(ctx context.Context, p *Pipeline, in api.Confir
 }
 
 // repeatedCallNotes says how many rows each function gets again from the running reloads. A table's
-// size is known from its last comparison.
+// size is known only from its last comparison.
 func (o observation) repeatedCallNotes(tables []api.PipelineTable) (notes []string) {
 	if !slices.ContainsFunc(tables, func(t api.PipelineTable) bool { return t.State == api.TableReloading }) {
 		return nil
@@ -78,10 +78,7 @@ func (o observation) repeatedCallNotes(tables []api.PipelineTable) (notes []stri
 				continue
 			}
 			id := [2]string{t.Source, t.Table}
-			rows[id], names[t.Table] = max(rows[id], t.RowsLoaded), true
-			if t.Proof != nil {
-				rows[id] = max(rows[id], t.Proof.Rows)
-			}
+			rows[id], names[t.Table] = comparedRows(tables, t), true
 		}
 		if len(rows) > 0 {
 			notes = append(notes, o.describeRepeatedCalls(c, slices.Sorted(maps.Keys(names)), rows))
@@ -90,13 +87,27 @@ func (o observation) repeatedCallNotes(tables []api.PipelineTable) (notes []stri
 	return notes
 }
 
+// comparedRows returns the most rows that a comparison has found in any copy of a table, or 0.
+func comparedRows(tables []api.PipelineTable, of api.PipelineTable) (rows int64) {
+	for _, t := range tables {
+		if t.Source == of.Source && t.Table == of.Table && t.Proof != nil {
+			rows = max(rows, t.Proof.Rows)
+		}
+	}
+	return rows
+}
+
 func (o observation) describeRepeatedCalls(c caller, tables []string, rows map[[2]string]int64) string {
 	var total int64
 	for _, n := range rows {
 		total += n
 	}
-	note := fmt.Sprintf("%s: A reload sends the rows of %s through the function again. They are %s or more.",
-		c.Label, enumerate(tables), humanize.Comma(total))
+	note := fmt.Sprintf("%s: A reload sends the rows of %s through the function again.", c.Label, enumerate(tables))
+	if slices.Contains(slices.Collect(maps.Values(rows)), 0) {
+		note += " Their number is unknown, because no comparison has counted them all."
+	} else {
+		note += " They are " + humanize.Comma(total) + " or more."
+	}
 	if o.Spec.ConfirmCalls == 0 {
 		note += " To make such reloads wait for your answer, set confirm_calls in the pipeline's file."
 	}
