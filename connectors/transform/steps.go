@@ -21,6 +21,7 @@ const (
 	Destination    = "function.destination"
 	EnumNames      = "function.enum.names"
 	ReportsTopic   = "function.reports.topic"
+	Format         = "function.format"
 	ReportsTarget  = "function.reports.target"
 )
 
@@ -95,6 +96,12 @@ func stepKeys() []configdef.Key {
 			Name: ReportsTarget, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Function",
 			Rows: configdef.RowsStay, Hidden: true,
 			Doc: "Name with which the ids of the function's reports begin. Pipelines set this key to the target's name.",
+		},
+		{
+			Name: Format, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Function",
+			OneOf: []string{"", FormatDebezium, FormatDebeziumPayload}, Rows: configdef.RowsStay, Hidden: true,
+			Doc: "With " + Destination + ": the format in which a handler of messages gets Canal JSON. Pipelines set " +
+				"this key to the target's format.",
 		},
 		{
 			Name: Runtime, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Function",

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
@@ -142,8 +143,10 @@ func (t target) allSteps(source string) []Step {
 	}
 	selection := api.PipelineStep{Config: merge(settings{
 		selectPrefix + "origins": strings.Join(t.origins(), ","), selectPrefix + "when": t.When,
-		selectPrefix + "format": t.Format,
 	}, nil)}
+	if t.Function == "" && t.Format != "" {
+		selection.Config[transform.SelectFormat] = t.Format
+	}
 	if t.Function != "" && t.When != "" && !t.takesTransactions() { // other sinks park such rows themselves
 		selection.OnError = t.OnError
 	}
@@ -152,6 +155,9 @@ func (t target) allSteps(source string) []Step {
 		keys := maps.Clone(t.Config)
 		maps.DeleteFunc(keys, func(key, _ string) bool { return !strings.HasPrefix(key, functionPrefix) })
 		keys[functionPrefix+"destination"] = "true"
+		if t.Format != "" { // only the worker knows whether the handler takes messages
+			keys[transform.Format] = t.Format
+		}
 		if t.takesTransactions() {
 			return append(steps, t.transactionStep(source, keys))
 		}

@@ -111,7 +111,9 @@ func (d *definition) checkFormat(path string, t target) error {
 // would send Canal JSON.
 func placeFormats(members []Member) {
 	for _, m := range members {
-		if m.Config[transform.SelectFormat]+m.Config[transformsKey+"."+aliasSelect+".format"] != "" {
+		prefix, _ := m.targetFunctionPrefix()
+		ofSelection := m.Config[transform.SelectFormat] + m.Config[transformsKey+"."+aliasSelect+".format"]
+		if ofSelection != "" || m.Config[prefix+transform.Format] != "" {
 			m.Config[config.PlacementLabels] = joinList(m.Config[config.PlacementLabels], config.FormatsLabel+"=true")
 		}
 	}

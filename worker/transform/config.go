@@ -156,10 +156,13 @@ func opener(o Options) func(context.Context) (pipe.Function, error) {
 			return nil, err
 		}
 		handler, err := withEvents(f)
-		if err == nil && o.Destination {
-			handler = destination{handler}
+		if err != nil || !o.Destination {
+			return handler, err
 		}
-		return handler, err
+		if handler, err = withFormat(f, handler); err != nil {
+			return nil, err
+		}
+		return destination{handler}, nil
 	}
 }
 
@@ -191,6 +194,7 @@ func optionsOf(v configdef.Values, d runner.Deps) (Options, error) {
 		Output:        outputOf(v),
 		OldRows:       v.String(spec.OldRows),
 		Event:         v.String(spec.Event),
+		Format:        v.String(spec.Format),
 		Destination:   v.Bool(spec.Destination),
 		Transactions:  v.Bool(spec.Transactions),
 		Renames:       v.List(spec.Renames),

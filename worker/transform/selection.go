@@ -101,7 +101,7 @@ func (s *selection) addRow(ctx context.Context, m *kafka.Fetched, o *pipe.Outcom
 		if s.debezium != nil {
 			one := kafka.Fetched{Topic: m.Topic, Value: made.Value, Draft: made.Draft, Headers: made.Headers}
 			made.Draft = nil
-			if made.Value, err = s.debezium.Envelope(&one, c.Table.Database+"."+c.Table.Name); err != nil {
+			if made.Value, err = s.debezium.Envelope(&one); err != nil {
 				return fmt.Errorf("format: %w", err)
 			}
 		}

@@ -83,6 +83,8 @@ type Options struct {
 	OldRows string
 	// Event is the value of function.event.
 	Event string
+	// Format is the value of function.format.
+	Format string
 	// Destination is the value of function.destination.
 	Destination bool
 	// Transactions is the value of function.transactions. AnyKind accepts a handler of either kind, for

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -60,6 +63,54 @@ func TestTargetFormat(t *testing.T) {
 			t.Errorf("the target without a format has %+v", canal)
 		}
 	})
+}
+
+// formatHandlers fail unless they get the date 2024-02-29 in their own form.
+const (
+	changeFormatHandler = `
+import datetime
+from millrace import on_change
+
+@on_change(name="changes")
+def handle(change):
+    assert change.row["day"] == datetime.date(2024, 2, 29), change.row
+`
+	eventFormatHandlers = `
+import base64, json
+
+def kafka(event, context):
+    for records in event["records"].values():
+        for record in records:
+            assert json.loads(base64.b64decode(record["value"]))["after"]["day"] == 19782, record
+
+def dts(event, context):
+    for e in json.loads(event):
+        assert bytes(e["data"]["afterImage"]["values"][1]["data"]["hb"]) == b"2024-02-29", e
+`
+)
+
+func TestFormatOfFunctionTargets(t *testing.T) {
+	testkit.Integration(t, "PostgreSQL, Python and its package registry")
+	t.Parallel()
+	r, dir := &recipeRun{source: sourceServer(t, "postgres")(t), node: startNode(t)}, t.TempDir()
+	r.deployPythonText("changes", changeFormatHandler, "")
+	check(t, os.WriteFile(filepath.Join(dir, "index.py"), []byte(eventFormatHandlers), 0o600))
+	for name, event := range map[string]string{"kafka": "lambda-kafka", "dts": "fc-dts"} {
+		output(t, r.command("function", "deploy", name, "--dir", dir, "--handler", "index."+name, "--event", event,
+			"--start-timeout", "2m"))
+	}
+	r.write("CREATE TABLE orders (id int PRIMARY KEY, day date)")
+	r.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], targets: [
+		{name: changes, function: changes, format: debezium-payload},
+		{name: dts, function: dts, format: debezium-payload},
+		{name: kafka, function: kafka, format: debezium-payload},
+		{name: parks, function: kafka, format: debezium-payload, on_error: park}]}`, r.source.url()))
+	r.wait("p")
+	r.write("INSERT INTO orders VALUES (1, '2024-02-29'), (2, '2024-02-29')", "UPDATE orders SET day = day")
+	r.wait("p")
+	for _, target := range []string{"changes", "dts", "kafka", "parks"} {
+		r.prints("id=2 delivered", "deliveries", "p", target)
+	}
 }
 
 type envelope struct {

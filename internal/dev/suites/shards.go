@@ -319,7 +319,7 @@ var pipelineShards = []suite{
 		tests: selection{pipelinetest: `
 			TestEventTargets TestPluginAndKafkaTargets TestNotifications
 			TestFromFailureToFix TestLargeReloadWaitsForConfirmation TestStatusCountsRepeatedCalls TestTargetFormat
-			TestReportsOfSeveralTargets TestRemovedReportsArrive TestTraceAfterEdits
+			TestReportsOfSeveralTargets TestRemovedReportsArrive TestTraceAfterEdits TestFormatOfFunctionTargets
 			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
 			TestTruncationInAllPartitions TestKeyOfSharedStep TestURLsArriveAsWritten
 			TestTraceMissingRow TestTraceUnsentMail TestTraceThroughSteps TestBusyReceivers TestQueuesDown

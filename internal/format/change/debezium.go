@@ -29,9 +29,9 @@ func NewDebeziumWriter(config convert.Config, withSchema bool) (*DebeziumWriter,
 	return &DebeziumWriter{codec: codec, encoder: encoder}, err
 }
 
-// Envelope returns the envelope of a message with one row. topic names the schemas. Equal messages
-// give equal bytes, so a retry sends the same message.
-func (w *DebeziumWriter) Envelope(m *kafka.Fetched, topic string) ([]byte, error) {
+// Envelope returns the envelope of a message with one row. Equal messages give equal bytes, so a retry
+// sends the same message.
+func (w *DebeziumWriter) Envelope(m *kafka.Fetched) ([]byte, error) {
 	defer w.codec.Recycle()
 	decoded, err := w.codec.Decode(m)
 	if err != nil {
@@ -60,6 +60,6 @@ func (w *DebeziumWriter) Envelope(m *kafka.Fetched, topic string) ([]byte, error
 		event.Source.Snapshot = true
 	}
 	w.encoder.Pin(max(1, event.Source.TimeMS))
-	envelope, _, err := w.encoder.Value(nil, topic, event)
+	envelope, _, err := w.encoder.Value(nil, c.Table.Database+"."+c.Table.Name, event)
 	return envelope, err
 }
