@@ -323,6 +323,9 @@ func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin
 			Target: m.Part, Name: cmp.Or(plan.Name, names.name(table.Source, table.Table)), Exists: plan.Exists,
 			Load: p.loadsCopy(t, p.next.inputOf(table.Table)), Query: config.NewRedactor(m.Config).Text(plan.Query),
 		}
+		if step := p.topicChooser(t, table.Table); step != "" {
+			planned.Name = "(topics chosen by " + step + ")"
+		}
 		if !wasCopied(p.next.inputOf(table.Table)) && !p.loadsOnly(*table) && t.loads() {
 			planned.Load = true // the source loads an added table without a request
 		}

@@ -23,6 +23,19 @@ func (p *planner) checkCondition(t target, rows [][]mapping.Column) {
 	}
 }
 
+// topicChooser returns the label of the last step that chooses a target's topics for a table, or "".
+func (p *planner) topicChooser(t target, table string) (label string) {
+	if t.endpoint.Target.Topics == nil {
+		return ""
+	}
+	for _, step := range p.next.Route(anySource, t.Name) {
+		if step.Applies(table) && mapping.ChoosesTopic(step.Mapping) {
+			label = step.Label
+		}
+	}
+	return label
+}
+
 // checkTemplates is checkCondition for the expressions in a target's URL and config.
 func (p *planner) checkTemplates(t target, rows [][]mapping.Column) {
 	if t.endpoint.Target.Templates == nil {

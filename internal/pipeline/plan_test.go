@@ -147,3 +147,19 @@ func TestPlanChecksJoinsAndConditions(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanKnowsTheStepThatChoosesTopics(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		`value.data.map(r, {"topic": "events." + r.kind, "value": r.payload})`: "step 1 of target",
+		`value.data.map(r, {"value": r.topic})`:                                "",
+		`row.topic != ""`:                                                      "",
+	} {
+		next := healing(t, fmt.Sprintf(`{pipeline: p, sources: [{url: 'postgres://u@db/a'}],
+			targets: [{url: 'kafka:///', steps: [{tables: [outbox], mapping: %q}]}]}`, text))
+		p, kafka := planner{change: &change{next: next}}, defined(t, next.Spec).targets[0]
+		if got := p.topicChooser(kafka, "public.outbox"); got != want || p.topicChooser(kafka, "public.t") != "" {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}

@@ -16,6 +16,20 @@ const UnknownOldFix = "Let the source log whole old rows. If there are earlier s
 // Usage describes the use that the mapping makes of columns. The caller must not change its lists.
 func (m *Mapping) Usage() exprcolumns.Usage { return *m.usage }
 
+// ChoosesTopic reports whether a text is a mapping of whole messages that writes the field topic.
+func ChoosesTopic(text string) (chooses bool) {
+	if m, err := Compile(text, whenCostMax); err != nil || m.OnRows() {
+		return false
+	}
+	ast.PreOrderVisit(exprcolumns.Parse(text), ast.NewExprVisitor(func(e ast.Expr) {
+		for _, entry := range e.AsMap().Entries() {
+			key, _ := exprcolumns.ConstantText(entry.AsMapEntry().Key())
+			chooses = chooses || key == "topic"
+		}
+	}))
+	return chooses
+}
+
 // Usage describes the use that the template makes of columns.
 func (t *Template) Usage() exprcolumns.Usage { return exprcolumns.Analyze(t.expression) }
 
