@@ -29,8 +29,8 @@ type Replay struct {
 	From map[string]int64 `json:"from"`
 	// Records counts the offsets that the target reads again, including those of other tables.
 	Records int64 `json:"records"`
-	// Changes counts the changes of the target's tables and origins among them, before its condition and
-	// steps. Amount words that number, and says if the count is incomplete.
+	// Changes counts the changes of the target's tables and origins among them. Amount words that number,
+	// and says if the count is incomplete, or comes before the target's condition or steps.
 	Changes int64    `json:"changes,omitempty"`
 	Amount  string   `json:"amount,omitempty"`
 	Notes   []string `json:"notes,omitempty"`

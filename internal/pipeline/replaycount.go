@@ -2,14 +2,16 @@ package pipeline
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/millrace/millrace/connectors/transform/mapping"
 	rowchange "github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/condition"
 	"github.com/millrace/millrace/internal/pipeline/rewind"
 )
 
@@ -25,7 +27,7 @@ func (pl *replayPlanner) count(ctx context.Context, log rewind.Log, from, to int
 	defer cancel()
 	err := log.Read(ctx, from, to, func(m *kafka.Fetched) bool {
 		if !tableevent.Is(m) && m.Value != nil && pl.gets(m) {
-			pl.changes += int64(len(rowchange.Split(*m)))
+			pl.changes += pl.counter.count(ctx, m)
 		}
 		return true
 	})
@@ -38,8 +40,65 @@ func (pl *replayPlanner) describeCount(t target) string {
 	if pl.isCountCut {
 		changes = "at least " + changes
 	}
-	if t.When != "" || len(t.Steps) > 0 {
-		return fmt.Sprintf("%s, before its condition and steps", changes)
+	switch {
+	case len(t.Steps) > 0:
+		return changes + ", before its condition and steps"
+	case t.When != "" && !pl.counter.isExact:
+		return changes + ", before its condition"
 	}
 	return changes
+}
+
+// changeCounter counts the changes of messages, after a target's condition if it can evaluate that.
+type changeCounter struct {
+	// when is nil if all rows count.
+	when  *mapping.When
+	codec *rowchange.Codec
+	// isExact is true while the condition has decided about each counted change.
+	isExact bool
+}
+
+func newChangeCounter(p *Pipeline, t target) changeCounter {
+	sink := p.End(t.Name)
+	if t.When == "" || p.senders(sink)[0].Name != sink.Name { // a step connector has already applied it
+		return changeCounter{isExact: true}
+	}
+	if len(t.Steps) > 0 || len(converterKeys(sink.Config)) > 0 { // the condition may see other values
+		return changeCounter{}
+	}
+	when, whenErr := mapping.CompileWhen(t.When)
+	codec, codecErr := rowchange.NewCodec(convert.Config{})
+	if whenErr != nil || codecErr != nil {
+		return changeCounter{}
+	}
+	return changeCounter{when: when, codec: codec, isExact: true}
+}
+
+// count returns the selected changes of a message. If the condition fails, all of them count.
+func (c *changeCounter) count(ctx context.Context, m *kafka.Fetched) int64 {
+	if c.when != nil {
+		if n, err := c.countSelected(ctx, tableevent.Unwrap(*m)); err == nil {
+			return n
+		}
+		c.isExact = false
+	}
+	return int64(len(rowchange.Split(*m)))
+}
+
+func (c *changeCounter) countSelected(ctx context.Context, m kafka.Fetched) (n int64, _ error) {
+	defer c.codec.Recycle()
+	decoded, err := c.codec.Decode(&m)
+	if err != nil {
+		return 0, err
+	}
+	for i := range decoded.Changes {
+		isSelected, err := condition.Selects(ctx, c.when, &decoded.Changes[i])
+		if err != nil {
+			return 0, err
+		}
+		if isSelected {
+			n++
+		}
+	}
+	return n, nil
 }

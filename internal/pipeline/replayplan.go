@@ -58,13 +58,14 @@ type replayPlanner struct {
 	// changes is the result of count. isCountCut means that count has not reached the end.
 	changes    int64
 	isCountCut bool
+	counter    changeCounter
 }
 
 func newReplayPlanner(c Cluster, p *Pipeline, t target, since time.Time, acrossEdits bool) *replayPlanner {
 	sink := p.End(t.Name)
 	return &replayPlanner{
 		feed: p.allFeeds(c)[sink.Name], functionMS: latestEdits(c, p.upstreamOf(sink)...).FunctionMS,
-		acrossEdits: acrossEdits, gets: t.messageFilter(),
+		acrossEdits: acrossEdits, gets: t.messageFilter(), counter: newChangeCounter(p, t),
 		sinceMS: since.UnixMilli(), earliestMS: since.UnixMilli(), nowMS: time.Now().UnixMilli(),
 	}
 }

@@ -12,42 +12,6 @@ import (
 	"github.com/millrace/millrace/worker/runner"
 )
 
-// unknownOld is an unknown old value in a condition. It equals neither NULL nor any number or text.
-var unknownOld = []byte(`{"millrace.unknown":true}`)
-
-// conditionRows returns the variables row and before. named are the condition's columns.
-func conditionRows(c *change.Change, named []string) (row, before change.Row) {
-	known := c.Old().Row
-	add := func(name string) {
-		now, old := c.Row.Get(name), known.Get(name)
-		if c.Op == change.Delete || now == nil {
-			now = old
-		}
-		if now == nil {
-			now = &change.Field{Name: name}
-		}
-		switch {
-		case old != nil:
-		case c.Op == change.Insert:
-			old = &change.Field{Name: name}
-		case slices.Contains(c.Key, name), c.Op == change.Update && c.Row.Get(name) == nil: // unchanged
-			old = now
-		default:
-			old = &change.Field{Name: name, Type: change.JSON, Value: unknownOld}
-		}
-		row, before = append(row, now), append(before, old)
-	}
-	for i := range c.Table.Columns {
-		add(c.Table.Columns[i].Name)
-	}
-	for _, name := range named { // a step can reduce a delete to its key
-		if c.Op == change.Delete && row.Get(name) == nil {
-			add(name)
-		}
-	}
-	return row, before
-}
-
 // oldValueWatch reports the tables whose last update has lacked old values that a target needs.
 type oldValueWatch struct {
 	deps runner.Deps

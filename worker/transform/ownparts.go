@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/condition"
 	"github.com/millrace/millrace/worker/pipe"
 )
 
@@ -66,7 +67,7 @@ func (s *selection) selectOwn(ctx context.Context, m *kafka.Fetched) (o pipe.Out
 	decoded, err := s.codec.Decode(&row)
 	for i := 0; i < len(decoded.Changes) && err == nil; i++ {
 		var selected bool
-		if selected, err = s.selects(ctx, &decoded.Changes[i]); selected {
+		if selected, err = condition.Selects(ctx, s.when, &decoded.Changes[i]); selected {
 			return pipe.Outcome{Action: pipe.Keep}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/condition"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -85,7 +86,7 @@ func (s *selection) addRow(ctx context.Context, m *kafka.Fetched, o *pipe.Outcom
 			unknown = c.Old().Unknown
 			s.oldValues.observe(c, unknown)
 		}
-		if selected, err := s.selects(ctx, c); err != nil {
+		if selected, err := condition.Selects(ctx, s.when, c); err != nil {
 			return fmt.Errorf("when: %w", err)
 		} else if !selected {
 			continue
@@ -130,17 +131,4 @@ func (s *selection) onlyKey(m *kafka.Fetched) []byte {
 		return nil
 	}
 	return messageKey(&decoded.Changes[0])
-}
-
-func (s *selection) selects(ctx context.Context, c *change.Change) (bool, error) {
-	if s.when == nil {
-		return true, nil
-	}
-	changed, _ := c.Changed()
-	row, before := conditionRows(c, s.when.Columns)
-	transaction, _ := c.Transaction()
-	return s.when.Selects(ctx, &mapping.WhenInput{
-		Op: c.Op, Origin: c.Origin(), Schema: c.Table.Database, Table: c.Table.Name, Changed: changed,
-		Row: row.AppendJSON(nil), Before: before.AppendJSON(nil), Transaction: transaction, Context: c.Context(),
-	})
 }
