@@ -334,6 +334,7 @@ func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin
 			planned.Load = !planned.Repair
 		}
 		for _, column := range plan.Columns {
+			column.SourceType = p.next.End(table.Source).shownType(column.SourceType)
 			planned.Columns = append(planned.Columns, api.PlannedColumn(column))
 		}
 		table.Copies = append(table.Copies, planned)

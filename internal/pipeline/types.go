@@ -95,6 +95,17 @@ func checkTypes(path string, types map[string]string) error {
 	return checkCount(path, len(types), 0, routesMax)
 }
 
+// recordText is the declaration of text in a source of records. Sinks need MySQL's name for it.
+const recordText = "longtext"
+
+// shownType returns the name of a source's type in a plan.
+func (m Member) shownType(declared string) string {
+	if declared == recordText && m.AsSource().Records {
+		return "text"
+	}
+	return declared
+}
+
 // checkTypeMatches reports the entries of types that match no column.
 func (p *planner) checkTypeMatches(t target) {
 	indexes := p.tablesFor(t)
@@ -105,10 +116,14 @@ func (p *planner) checkTypeMatches(t target) {
 		if !slices.ContainsFunc(indexes, func(i int) bool {
 			return selected(p.out.Tables[i].Table) && slices.ContainsFunc(p.surveyed[i].Table.Columns, matches)
 		}) {
+			fix := "Write table.column, where * matches any text, or a source's type without its schema. " +
+				"A plan with --columns lists both."
+			if strings.EqualFold(r.key, "text") && len(p.next.recordSources()) > 0 {
+				fix = "Write " + recordText + " for the text of files and messages."
+			}
 			p.add(api.SeverityWarning, t.Name, connectors.Finding{
 				Code: connectors.CodeNoMatch, Message: fmt.Sprintf("No copied column matches %q in types.", r.key),
-				Fix: "Write table.column, where * matches any text, or a source's type without its schema. " +
-					"A plan with --columns lists both.",
+				Fix: fix,
 			})
 		}
 	}

@@ -60,3 +60,12 @@ func TestChoicesLoadOnlyTheirTables(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanShowsTextOfFilesAsText(t *testing.T) {
+	t.Parallel()
+	for url, want := range map[string]string{"file:///in/*.csv": "text", "mysql://u@db/shop": "longtext"} {
+		if got := expanded(t, mustParse(t, withSource(url))).Members[0].shownType("longtext"); got != want {
+			t.Errorf("%s: got %s, want %s", url, got, want)
+		}
+	}
+}
