@@ -62,7 +62,8 @@ func FromConfig(v configdef.Values, raw map[string]string, d runner.Deps, files 
 		if f.GetShadow() == nil {
 			return pipe.Plan{}, 0, nil
 		}
-		plan, err := edition(f, f.Shadow, raw, d, files, d.Progress.Side.Shadow()) // what it uses is not the task's
+		usage := d.Progress.Side.Shadow() // what it uses is not the task's
+		plan, err := edition(f, f.Shadow, raw, d, files, usage, withoutReports)
 		return plan, f.ShadowBeganUnixMs, err
 	}
 	o.Canary = func() pipe.Canary {
@@ -124,6 +125,9 @@ func RunsProgram(raw map[string]string) bool {
 
 // once has a call that breaks not tried again.
 func once(o *Options) { o.Once = true }
+
+// withoutReports discards a version's reports, like the rest of a shadow's output.
+func withoutReports(o *Options) { o.reports = nil }
 
 // planOf reads how the function, or the expression, is started and scaled.
 func planOf(v configdef.Values, d runner.Deps) (pipe.Plan, error) {

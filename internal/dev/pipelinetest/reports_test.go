@@ -2,8 +2,12 @@ package pipelinetest
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
@@ -64,4 +68,24 @@ func TestRemovedReportsArrive(t *testing.T) {
 	if hasCarrier() {
 		t.Error("the carrier stays, although it has delivered all reports")
 	}
+}
+
+func TestShadowWritesNoReports(t *testing.T) {
+	r, checks, _ := startReports(t, "{function: check}")
+	var calls atomic.Int64
+	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { calls.Add(1) }))
+	t.Cleanup(service.Close)
+	output(t, r.command("function", "deploy", "check", "--shadow", "--config", "url="+service.URL))
+	id := 0
+	testkit.Eventually(t, time.Minute, "the calls of the shadow", func() error {
+		id++
+		r.write(fmt.Sprintf("INSERT INTO orders VALUES (%d)", id))
+		r.wait("p")
+		if n := calls.Load(); n < 3 {
+			return fmt.Errorf("it has made %d", n)
+		}
+		return nil
+	})
+	r.wait("p")
+	requireTexts(t, "the reports", checks.texts(t, "SELECT DISTINCT shadow::text FROM p_reports"), "false")
 }

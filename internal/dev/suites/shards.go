@@ -320,6 +320,7 @@ var pipelineShards = []suite{
 			TestEventTargets TestPluginAndKafkaTargets TestNotifications
 			TestFromFailureToFix TestLargeReloadWaitsForConfirmation TestStatusCountsRepeatedCalls TestTargetFormat
 			TestReportsOfSeveralTargets TestRemovedReportsArrive TestTraceAfterEdits TestFormatOfFunctionTargets
+			TestShadowWritesNoReports
 			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
 			TestTruncationInAllPartitions TestKeyOfSharedStep TestURLsArriveAsWritten
 			TestTraceMissingRow TestTraceUnsentMail TestTraceThroughSteps TestBusyReceivers TestQueuesDown
