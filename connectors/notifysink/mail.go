@@ -227,7 +227,7 @@ func (m *mailer) explain(err error, login bool) error {
 			f.err = fmt.Errorf("%w; check %s and %s", f.err, webclient.User, webclient.Password)
 		}
 	case code >= 500 && senderRefused.MatchString(err.Error()):
-		f.content = false
+		f.content, f.sender = false, true
 		f.err = fmt.Errorf(
 			"%w; the server does not accept mail from this sender: check %s, and the account at its provider",
 			f.err,

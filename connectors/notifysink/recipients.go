@@ -48,8 +48,8 @@ func addressTexts(list []*netmail.Address) (texts []string) {
 	return texts
 }
 
-// send delivers a mail to all recipients that the server knows. If it does not know the address from a
-// row, that row is rejected.
+// send delivers a mail to all recipients that the server knows. If it refuses the address from a row,
+// the failure is that row's.
 func (m *mailer) send(ctx context.Context, n *notice) error {
 	all, err := m.recipientsOf(n)
 	if err != nil {
@@ -60,19 +60,31 @@ func (m *mailer) send(ctx context.Context, n *notice) error {
 		m.showUnknown()
 	}
 	refused, ok := errors.AsType[*mail.SendError](refusal)
-	if !ok || refused.Reason != mail.ErrSMTPRcptTo || refused.ErrorCode() < 500 {
+	isFromRow := isAddressTemplate(m.to)
+	if !ok || refused.Reason != mail.ErrSMTPRcptTo || refused.ErrorCode() < 500 && !isFromRow {
 		return refusal
 	}
-	unknown, err := m.findUnknown(ctx, slices.Concat(all.to, all.cc))
+	addresses := slices.Concat(all.to, all.cc)
+	replies, err := m.askFor(ctx, addresses)
 	if err != nil {
 		return err
 	}
+	if isFromRow && replies[0] != nil {
+		return m.explainRowAddress(replies[0], replies[1:])
+	}
+	var unknown []string
+	for i, reply := range replies {
+		switch {
+		case reply == nil:
+		case reply.Code < 500:
+			return m.explain(reply, false)
+		case !isPolicy(reply):
+			unknown = append(unknown, addresses[i].Address)
+		}
+	}
 	isUnknown := func(a *netmail.Address) bool { return slices.Contains(unknown, a.Address) }
 	known := recipients{slices.DeleteFunc(all.to, isUnknown), slices.DeleteFunc(all.cc, isUnknown)}
-	switch {
-	case len(known.to) == 0 && isAddressTemplate(m.to):
-		return &failure{err: asFailure(refusal).err, content: true}
-	case len(known.to) == 0 || len(unknown) == 0:
+	if len(known.to) == 0 || len(unknown) == 0 {
 		return refusal
 	}
 	m.showUnknown(connectors.Finding{
@@ -82,9 +94,32 @@ func (m *mailer) send(ctx context.Context, n *notice) error {
 	return m.sendTo(ctx, n, known)
 }
 
-// findUnknown asks the server for each address, and sends nothing. A refusal by policy, such as that
-// of relaying, says nothing about the address.
-func (m *mailer) findUnknown(ctx context.Context, addresses []*netmail.Address) (unknown []string, _ error) {
+// The replies that concern the session, whatever the recipient is.
+const replyClosing, replyNeedsLogin = 421, 530
+
+// isPolicy reports whether a reply, which may be nil, refuses by a rule such as that of relaying. The
+// address may then exist.
+func isPolicy(reply *textproto.Error) bool {
+	return reply != nil && (strings.HasPrefix(reply.Msg, "5.7.") || reply.Code == replyNeedsLogin)
+}
+
+// explainRowAddress judges the refusal of the address from a row. ofCopies has the replies for mail.cc.
+func (m *mailer) explainRowAddress(reply *textproto.Error, ofCopies []*textproto.Error) error {
+	f := asFailure(m.explain(reply, false))
+	switch {
+	case reply.Code == replyClosing || reply.Code == replyNeedsLogin:
+	case reply.Code < 500: // an unknown domain and an outage look alike, and the next row tells them apart
+		f.suspect = true
+	case !isPolicy(reply):
+		f = &failure{err: f.err, content: true}
+	default: // servers also refuse a sender, or its quota, only at the recipient
+		f.content = !f.sender && !f.often && !slices.ContainsFunc(ofCopies, isPolicy)
+	}
+	return f
+}
+
+// askFor returns the server's refusal of each address, or nil for one that it accepts. It sends nothing.
+func (m *mailer) askFor(ctx context.Context, addresses []*netmail.Address) ([]*textproto.Error, error) {
 	c, hangUp, err := m.newClient(ctx)
 	if err != nil {
 		return nil, err
@@ -98,16 +133,13 @@ func (m *mailer) findUnknown(ctx context.Context, addresses []*netmail.Address) 
 	if err := session.Mail("<" + from.Address + ">"); err != nil {
 		return nil, m.explain(err, false)
 	}
-	for _, a := range addresses {
+	replies := make([]*textproto.Error, len(addresses))
+	for i, a := range addresses {
 		err := session.Rcpt("<" + a.Address + ">")
-		reply, isReply := errors.AsType[*textproto.Error](err)
-		switch {
-		case err == nil:
-		case !isReply || reply.Code < 500:
+		replies[i], _ = errors.AsType[*textproto.Error](err)
+		if err != nil && replies[i] == nil {
 			return nil, m.explain(err, false)
-		case !strings.HasPrefix(reply.Msg, "5.7.") && reply.Code != 530:
-			unknown = append(unknown, a.Address)
 		}
 	}
-	return unknown, nil
+	return replies, nil
 }

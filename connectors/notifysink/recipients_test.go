@@ -1,6 +1,7 @@
 package notifysink
 
 import (
+	"errors"
 	"net"
 	"slices"
 	"strings"
@@ -59,5 +60,31 @@ func TestOthersGetAMailWithAnUnknownRecipient(t *testing.T) {
 	}
 	if len(findings) != 1 || !strings.Contains(findings[0].Message, "unknown@example.com") {
 		t.Errorf("the findings are %+v", findings)
+	}
+}
+
+func TestRefusedAddressConcernsItsRow(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		to, cc              string
+		isBlamed, isSuspect bool
+	}{
+		{to: "unknownAnn@example.com", isBlamed: true},
+		{to: "deniedAnn@example.com", isBlamed: true},
+		{to: "Ann@example.invalid", isBlamed: true, isSuspect: true},
+		{to: "deniedAnn@example.com", cc: "denied@example.com"},
+		{to: "Ann@example.com", cc: "denied@example.com"},
+	} {
+		k, box := mailTo(t, "{{row.status}}", new([]connectors.Finding))
+		if m, ok := k.sender.(*mailer); ok && c.cc != "" {
+			m.cc = c.cc
+		}
+		k.Probe(true)
+		err := k.Put(t.Context(), []record.Record{changeOf(1, nil, row(1, "1", c.to))})
+		_, isSuspect := errors.AsType[*connectors.SuspectError](err)
+		isBlamed := len(connectors.Blamed(err)) == 1
+		if err == nil || isBlamed != c.isBlamed || isSuspect != c.isSuspect || len(box.Mails()) > 0 {
+			t.Fatalf("%+v: error %v, mails %+v", c, err, box.Mails())
+		}
 	}
 }

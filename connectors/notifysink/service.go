@@ -42,7 +42,8 @@ type failure struct {
 	err     error
 	passing bool // it may be taken later
 	content bool // it is the text that is refused
-	suspect bool // a mail server has deferred the text
+	suspect bool // a mail server has deferred the text, or the address from a row
+	sender  bool // a mail server refuses the sender
 	login   bool
 	often   bool                // messages came too often
 	resp    *webclient.Response // says when to come back; nil: nothing does

@@ -110,8 +110,16 @@ func (s *session) Mail(from string, _ *smtp.MailOptions) error {
 }
 
 func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
-	if strings.HasPrefix(to, "unknown") {
-		return &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "no such user"}
+	refuse := func(code int, status smtp.EnhancedCode, text string) error { // as Postfix words it
+		return &smtp.SMTPError{Code: code, EnhancedCode: status, Message: "<" + strings.ToLower(to) + ">: " + text}
+	}
+	switch {
+	case strings.HasPrefix(to, "unknown"):
+		return refuse(550, smtp.EnhancedCode{5, 1, 1}, "no such user")
+	case strings.HasPrefix(to, "denied"):
+		return refuse(554, smtp.EnhancedCode{5, 7, 1}, "Recipient address rejected: Access denied")
+	case strings.HasSuffix(to, ".invalid"):
+		return refuse(450, smtp.EnhancedCode{4, 1, 2}, "Recipient address rejected: Domain not found")
 	}
 	s.to = append(s.to, to)
 	return nil
