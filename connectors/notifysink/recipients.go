@@ -5,6 +5,7 @@ import (
 	"errors"
 	netmail "net/mail"
 	"net/textproto"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -48,9 +49,28 @@ func addressTexts(list []*netmail.Address) (texts []string) {
 	return texts
 }
 
-// send delivers a mail to all recipients that the server knows. If it refuses the address from a row,
-// the failure is that row's.
+// send delivers a mail. Its error never has the address from a row, which would reach logs and traces.
 func (m *mailer) send(ctx context.Context, n *notice) error {
+	err := m.sendToKnown(ctx, n)
+	if err == nil || !isAddressTemplate(m.to) {
+		return err
+	}
+	address, invalid := oneAddress(n.to)
+	if invalid != nil {
+		return err
+	}
+	// Servers change the case of an address.
+	quoted := regexp.MustCompile("(?i)" + regexp.QuoteMeta(strings.ToValidUTF8(address.Address, "")))
+	f := *asFailure(err)
+	if text := f.Error(); quoted.MatchString(text) {
+		f.err = errors.New(quoted.ReplaceAllLiteralString(text, "the row's address"))
+	}
+	return &f
+}
+
+// sendToKnown delivers a mail to all recipients that the server knows. If it refuses the address from a
+// row, the failure is that row's.
+func (m *mailer) sendToKnown(ctx context.Context, n *notice) error {
 	all, err := m.recipientsOf(n)
 	if err != nil {
 		return err

@@ -86,5 +86,8 @@ func TestRefusedAddressConcernsItsRow(t *testing.T) {
 		if err == nil || isBlamed != c.isBlamed || isSuspect != c.isSuspect || len(box.Mails()) > 0 {
 			t.Fatalf("%+v: error %v, mails %+v", c, err, box.Mails())
 		}
+		if strings.Contains(strings.ToLower(err.Error()), "ann@") {
+			t.Errorf("the error shows the row's address: %v", err)
+		}
 	}
 }
