@@ -119,7 +119,7 @@ func (s *stream) noteRenamed(c *tableChange) {
 			s.snap.Leftovers(c.id, cause)
 		}
 		s.reread(c.id, cause)
-	case s.set.ReadsNew(): // the table has a new topic, so even a table without a key can be read
+	case s.set.ReadsNew() && !s.set.TableEvents: // the table has a new topic, so even a table without a key can be read
 		s.log.Info("the connector reads all rows of a renamed table", "table", c.id, "was", c.old)
 		s.restartRead(c.id)
 	default:

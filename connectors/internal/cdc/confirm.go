@@ -20,5 +20,11 @@ var ConfirmTablesKey = configdef.Key{
 	Doc: "Regular expressions on schema.table for the tables to which " + contract.ConfirmRowsKey + " applies.",
 }
 
+// LimitReloads sets the values of ConfirmRowsKey and ConfirmTablesKey, which the spec has checked.
+func (o *Options) LimitReloads(rows int64, tables []string) {
+	o.ConfirmRows = max(0, rows)
+	o.confirmed, _ = CompileList(tables)
+}
+
 // ConfirmsReload reports whether ConfirmRows applies to a table.
 func (o *Options) ConfirmsReload(table string) bool { return Matches(o.confirmed, table) }

@@ -240,8 +240,7 @@ func ParseOptions(v configdef.Values, connector, version string) Options {
 	}
 	o.Shape.UniqueAsKey, o.altersAll = o.TableEvents, v.String(KeyAlter) == "reload"
 	o.altered, _ = CompileList(v.List(AlterColumnsKey.Name)) // the spec has checked it
-	o.ConfirmRows = max(0, v.Int(ConfirmRowsKey.Name))
-	o.confirmed, _ = CompileList(v.List(ConfirmTablesKey.Name)) // the spec has checked it
+	o.LimitReloads(v.Int(ConfirmRowsKey.Name), v.List(ConfirmTablesKey.Name))
 	o.MarksOmissions = HasStreamTopic(v) && v.Given()[contract.WholeTablesKey] != ""
 	o.Complete = v.Bool(CompleteKey.Name)
 	o.KeepsNumbers, o.Extension.Numbers = o.Complete && !o.Extension.Numbers, o.Complete || o.Extension.Numbers

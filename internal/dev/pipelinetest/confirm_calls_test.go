@@ -31,6 +31,36 @@ func TestLargeReloadWaitsForConfirmation(t *testing.T) {
 	})
 }
 
+func TestMySQLStatementsKeepReloadWaiting(t *testing.T) {
+	testkit.Integration(t, "database servers and Python")
+	t.Parallel()
+	r := &recipeRun{source: sourceServer(t, "mariadb")(t), node: startNode(t)}
+	service, copied := r.deployPaid("paid"), postgresDatabase(t, "")
+	r.write("CREATE TABLE orders (id int PRIMARY KEY, n int)", "INSERT INTO orders (id) VALUES (1), (2), (3), (4), (5)",
+		"CREATE TABLE marks (id int PRIMARY KEY)")
+	r.apply(fmt.Sprintf("pipeline: shop\nconfirm_calls: 3\nverify: {every: off}\nsources: [{url: '%s'}]\n"+
+		"steps: [{function: paid, tables: ['orders*']}]\ntargets: [{url: '%s'}]\n", r.source.url(), copied.url()))
+	r.wait("shop")
+	for i, statements := range [][]string{
+		{"ALTER TABLE orders ADD COLUMN v int DEFAULT 7", "ALTER TABLE orders MODIFY n int FIRST"},
+		{"RENAME TABLE orders TO orders2"},
+	} {
+		before := service.calls.Load()
+		for _, statement := range statements {
+			r.write(statement)
+			r.awaitStatus("shop", "would send 5 rows through a function again")
+		}
+		r.write("DELETE FROM marks", fmt.Sprintf("INSERT INTO marks VALUES (%d)", i))
+		awaitRows(t, copied, "SELECT id FROM marks", fmt.Sprint(i))
+		r.awaitStatus("shop", "would send 5 rows through a function again")
+		if calls := service.calls.Load() - before; calls >= 5 {
+			t.Fatalf("%q has caused %d calls without a confirmation", statements, calls)
+		}
+		output(t, r.pipeline("confirm", "shop"))
+		r.wait("shop")
+	}
+}
+
 func TestStatusCountsRepeatedCalls(t *testing.T) {
 	testkit.Integration(t, "database servers and Python")
 	t.Parallel()

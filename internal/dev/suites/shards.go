@@ -320,7 +320,7 @@ var pipelineShards = []suite{
 			TestEventTargets TestPluginAndKafkaTargets TestNotifications
 			TestFromFailureToFix TestLargeReloadWaitsForConfirmation TestStatusCountsRepeatedCalls TestTargetFormat
 			TestReportsOfSeveralTargets TestRemovedReportsArrive TestTraceAfterEdits TestFormatOfFunctionTargets
-			TestShadowWritesNoReports
+			TestShadowWritesNoReports TestMySQLStatementsKeepReloadWaiting
 			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
 			TestTruncationInAllPartitions TestKeyOfSharedStep TestURLsArriveAsWritten
 			TestTraceMissingRow TestTraceUnsentMail TestTraceThroughSteps TestBusyReceivers TestQueuesDown

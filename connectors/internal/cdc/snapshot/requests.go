@@ -86,7 +86,11 @@ func (n *readRequests[K, P]) Anew(id K) {
 	if n.loads.planned(id) {
 		n.loads.setProgress(id, Progress{})
 	}
+	old := n.loads.request(id)
 	n.Ask(id, "")
+	if r := n.loads.request(id); r != nil && old != nil {
+		r.Cause = old.Cause // without it, the reload would pass the reloadGate
+	}
 }
 
 // Expect implements Snapshot.Expect.

@@ -1,0 +1,32 @@
+package snapshot
+
+import (
+	"context"
+	"testing"
+)
+
+// newGateRig returns a rig whose automatic reloads all wait, because its server cannot count rows.
+func newGateRig(t *testing.T) *rig {
+	r := newEventRig(t)
+	r.snap.announcer.Options.LimitReloads(1, []string{".*"})
+	return r
+}
+
+// admits reports whether the gate lets the request for a table pass.
+func (r *rig) admits(id name) bool {
+	var admitted []name
+	r.serve(func(ctx context.Context) (err error) {
+		admitted, err = r.snap.loop.gate.admit(ctx, []name{id})
+		return err
+	})
+	return len(admitted) == 1
+}
+
+func TestRestartedReloadStillWaits(t *testing.T) {
+	r := newGateRig(t)
+	r.snap.Reread("d.a", "has a new column")
+	r.snap.Anew("d.a")
+	if r.admits("d.a") {
+		t.Error("the reload has passed the gate")
+	}
+}
