@@ -64,7 +64,7 @@ func (n *reloadGate[K, P, T]) concerns(id K, r *Request) bool {
 	if r == nil || r.isConfirmed || r.New || r.Where != "" || len(r.After) > 0 {
 		return false
 	}
-	return r.Cause != "" && r.Cause != causeRequested && n.announcer.Options.ConfirmsReload(id.String())
+	return r.Cause != "" && !isRequested(r.Cause) && n.announcer.Options.ConfirmsReload(id.String())
 }
 
 // questionFor describes the rows of a table's reload, or returns "" if they are within the limit.

@@ -30,3 +30,11 @@ func TestRestartedReloadStillWaits(t *testing.T) {
 		t.Error("the reload has passed the gate")
 	}
 }
+
+func TestRepairNeedsNoConfirmation(t *testing.T) {
+	r := newGateRig(t)
+	r.snap.gaps.reloadForGap("d.plain", "", true)
+	if !r.admits("d.plain") {
+		t.Error("the repair of a table without a key waits")
+	}
+}
