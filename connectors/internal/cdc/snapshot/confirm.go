@@ -20,12 +20,11 @@ type RowCounter[T any] interface {
 // confirms them. Their requests stay in the offset meanwhile, so a restart asks again. It belongs to
 // the goroutine of readLoop.
 type reloadGate[K Name, P Place[P], T any] struct {
-	at          *Stored
-	announcer   *announcer[K]
-	stream      *streamCalls[K, P]
-	conns       *connPools[K, P, T]
-	loads       *loadProgress[K]
-	setFindings func(check string, findings ...connectors.Finding)
+	announcer *announcer[K]
+	stream    *streamCalls[K, P]
+	conns     *connPools[K, P, T]
+	loads     *loadProgress[K]
+	requests  *readRequests[K, P]
 }
 
 // admit returns the requested tables that may be read now, and reports the others.
@@ -56,7 +55,7 @@ func (n *reloadGate[K, P, T]) admit(ctx context.Context, tables []K) (admitted [
 			admitted = append(admitted, id)
 		}
 	}
-	return admitted, n.stream.Do(ctx, n.report)
+	return admitted, n.stream.Do(ctx, n.requests.reportWaiting)
 }
 
 // concerns reports whether a request, which may be nil, is an automatic reload that has not begun.
@@ -96,7 +95,8 @@ func (n *reloadGate[K, P, T]) count(ctx context.Context, id K) (int64, error) {
 	return counter.CountRows(ctx, t.Of)
 }
 
-func (n *reloadGate[K, P, T]) report() {
+// reportWaiting replaces the findings on the requests that wait for a confirmation.
+func (n *readRequests[K, P]) reportWaiting() {
 	var findings []connectors.Finding
 	for _, name := range slices.Sorted(maps.Keys(n.at.Requests)) {
 		if r := n.at.Requests[name]; r.question != "" && !r.isConfirmed {
@@ -115,6 +115,9 @@ func (n *reloadGate[K, P, T]) report() {
 func (n *readRequests[K, P]) confirm(name string) {
 	if r := n.at.Requests[name]; r != nil {
 		r.isConfirmed = true
+		if r.question != "" { // the gate looks again only after the running read
+			n.reportWaiting()
+		}
 		notify(n.wake)
 	}
 }

@@ -38,3 +38,15 @@ func TestRepairNeedsNoConfirmation(t *testing.T) {
 		t.Error("the repair of a table without a key waits")
 	}
 }
+
+func TestConfirmationEndsItsFindingAtOnce(t *testing.T) {
+	r := newGateRig(t)
+	for _, id := range []name{"d.a", "d.b"} {
+		r.snap.Reread(id, "has a new column")
+		r.admits(id)
+	}
+	r.snap.requests.confirm("d.a")
+	if got := r.findings[checkConfirmations]; len(got) != 1 || got[0].Table != "d.b" {
+		t.Errorf("the findings are %+v", got)
+	}
+}

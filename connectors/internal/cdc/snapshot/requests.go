@@ -23,6 +23,8 @@ type readRequests[K Name, P Place[P]] struct {
 	stale     *staleTables[K]
 	owed      *owedDescriptions[K]
 	reloads   *reloadEvents[K, P]
+	// setFindings may be nil.
+	setFindings func(check string, findings ...connectors.Finding)
 
 	// wake has room for one signal that there are new requests.
 	wake   chan struct{}

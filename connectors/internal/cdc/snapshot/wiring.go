@@ -57,7 +57,7 @@ func (n *Snapshot[K, P, T]) wireState() {
 	}
 	n.requests = &readRequests[K, P]{
 		log: n.log, mark: n.Mark, at: n.at, announcer: n.announcer, loads: n.loads, inFlight: n.inFlight,
-		stale: n.stale, owed: n.owed, reloads: n.reloads, wake: make(chan struct{}, 1),
+		stale: n.stale, owed: n.owed, reloads: n.reloads, setFindings: n.Findings, wake: make(chan struct{}, 1),
 	}
 }
 
@@ -140,7 +140,7 @@ func (n *Snapshot[K, P, T]) wireReaders() {
 		stream: n.stream, holder: n.holder, conns: n.conns, loads: n.loads, requests: n.requests, grants: n.grants,
 		announcements: n.announcements, reader: n.reader, first: n.at.Active,
 		gate: &reloadGate[K, P, T]{
-			at: n.at, announcer: n.announcer, stream: n.stream, conns: n.conns, loads: n.loads, setFindings: n.Findings,
+			announcer: n.announcer, stream: n.stream, conns: n.conns, loads: n.loads, requests: n.requests,
 		},
 	}
 }
