@@ -15,7 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
-// guidePermissions are the subjects that docs/guides/queues.md lets a source's user publish to.
+// guidePermissions are the subjects that docs/reference/queues.md lets a source's user publish to.
 var guidePermissions = []string{
 	"$JS.API.STREAM.INFO.S", "$JS.API.STREAM.MSG.GET.S", "$JS.API.CONSUMER.*.S.>",
 	"$JS.API.CONSUMER.MSG.NEXT.S.>", "$JS.ACK.S.>",
