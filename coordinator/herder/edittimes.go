@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/coordinator/state"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
@@ -14,11 +14,11 @@ import (
 // that has restarted since then reports its restart in place of that moment.
 const switchTimeMax = 10 * time.Minute
 
-// EditTimes implements pipeline.Cluster.
-func (c pipelineCluster) EditTimes(name string) pipeline.EditTimes {
+// EditTimes implements stored.Cluster.
+func (c pipelineCluster) EditTimes(name string) stored.EditTimes {
 	connector, err := c.h.connector(name)
 	if err != nil {
-		return pipeline.EditTimes{}
+		return stored.EditTimes{}
 	}
 	var history changeLog
 	var owner string
@@ -28,7 +28,7 @@ func (c pipelineCluster) EditTimes(name string) pipeline.EditTimes {
 		f, _ = s.Function(function)
 		history, owner = s.History(), s.PipelineOf(name)
 	})
-	times := pipeline.EditTimes{CreatedMS: connector.CreatedMS, ConfigMS: history.configTime(owner, connector)}
+	times := stored.EditTimes{CreatedMS: connector.CreatedMS, ConfigMS: history.configTime(owner, connector)}
 	if len(f.GetVersions()) > 1 {
 		tasks := 0
 		c.h.eachTask(f.Name, func(string, int32, unit) { tasks++ })

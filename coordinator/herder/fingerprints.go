@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
@@ -23,7 +23,7 @@ const (
 	fingerprintWait, fingerprintPoll = 2 * time.Second, 20 * time.Millisecond
 )
 
-// fingerprints keeps the latest pipeline.Fingerprint of each pipeline in Kafka. That of a deleted
+// fingerprints keeps the latest stored.Fingerprint of each pipeline in Kafka. That of a deleted
 // pipeline stays there.
 type fingerprints struct {
 	h  *Herder
@@ -54,7 +54,7 @@ func (f *fingerprints) update() {
 	if !term.Equal(f.term) {
 		f.term, f.index, f.sent, f.revisions = term, 0, map[string]string{}, nil
 	}
-	latest := map[string]pipeline.Fingerprint{}
+	latest := map[string]stored.Fingerprint{}
 	f.h.c.View(func(s *state.State) {
 		if s.Index() == f.index {
 			return
@@ -76,7 +76,7 @@ func (f *fingerprints) update() {
 }
 
 // changedPipelines returns the pipelines that may have another fingerprint than at the last call.
-func (f *fingerprints) changedPipelines(s *state.State) (changed []*pipeline.Pipeline) {
+func (f *fingerprints) changedPipelines(s *state.State) (changed []*stored.Pipeline) {
 	revisions := map[string]string{}
 	for _, p := range s.Pipelines() {
 		revisions[p.Name] = revisionOf(s, p)
@@ -114,11 +114,11 @@ func (f *fingerprints) await(ctx context.Context, name string) {
 }
 
 // read returns the fingerprints that a cluster has left in Kafka, by pipeline.
-func (f *fingerprints) read(ctx context.Context, clusterID string) (map[string]pipeline.Fingerprint, error) {
-	all := map[string]pipeline.Fingerprint{}
+func (f *fingerprints) read(ctx context.Context, clusterID string) (map[string]stored.Fingerprint, error) {
+	all := map[string]stored.Fingerprint{}
 	add := func(m kafka.Fetched) error {
 		if name, ok := strings.CutPrefix(string(m.Key), clusterID+"/"+fingerprintKey); ok {
-			var fingerprint pipeline.Fingerprint
+			var fingerprint stored.Fingerprint
 			_ = json.Unmarshal(m.Value, &fingerprint) // a damaged one matches no pipeline, which is safe
 			all[name] = fingerprint
 		}
@@ -135,7 +135,7 @@ func (f *fingerprints) read(ctx context.Context, clusterID string) (map[string]p
 	return all, err
 }
 
-func fingerprintOf(s *state.State, p *pipeline.Pipeline) pipeline.Fingerprint {
+func fingerprintOf(s *state.State, p *stored.Pipeline) stored.Fingerprint {
 	versions := map[string]string{}
 	for _, m := range p.Members {
 		if name, _ := state.FunctionOf(m.Config); name != "" {

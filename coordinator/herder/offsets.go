@@ -29,8 +29,8 @@ const (
 	stopLimit = 15 * time.Second
 )
 
-// stored is where a connector has its offsets: exactly one of source and group is set.
-type stored struct {
+// offsetStore is where a connector has its offsets: exactly one of source and group is set.
+type offsetStore struct {
 	plugin   *connectors.Plugin
 	resolved map[string]string
 	source   *offset.Source
@@ -47,7 +47,7 @@ func (h *Herder) brokers() kafka.Config {
 }
 
 // storedBy finds where a connector has its offsets.
-func (h *Herder) storedBy(c *state.Connector) (*stored, error) {
+func (h *Herder) storedBy(c *state.Connector) (*offsetStore, error) {
 	p, err := plugin(c.Config)
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func (h *Herder) storedBy(c *state.Connector) (*stored, error) {
 	if k, err = kafkaconf.ForConnector(k, v, p.Kind); err != nil {
 		return nil, err
 	}
-	out := &stored{plugin: p, resolved: resolved}
+	out := &offsetStore{plugin: p, resolved: resolved}
 	tasks := int(v.Int(config.TasksMax))
 	if p.Kind == connectors.KindSource && p.Plan == nil && !p.Helpers {
 		tasks = 1
@@ -230,7 +230,7 @@ func (h *Herder) renew(ctx context.Context, name string) error {
 	s, err := h.storedBy(c)
 	if err != nil { // a secret of another system may be gone since it was stopped, and is not needed for this
 		k := h.brokers()
-		s = &stored{group: &offset.Group{Kafka: k, Name: k.Names.Group(name, c.Config[config.GroupOverride])}}
+		s = &offsetStore{group: &offset.Group{Kafka: k, Name: k.Names.Group(name, c.Config[config.GroupOverride])}}
 	}
 	return s.group.Renew(ctx, func() bool {
 		now, err := h.connector(name)
@@ -324,7 +324,7 @@ func (h *Herder) alterOffsets(ctx context.Context, name string, in api.Offsets) 
 }
 
 // tell passes a change of offsets to a connector that wants to know, before the change is stored.
-func (s *stored) tell(ctx context.Context, c *state.Connector, change api.Offsets) error {
+func (s *offsetStore) tell(ctx context.Context, c *state.Connector, change api.Offsets) error {
 	if s.plugin.AlterOffsets == nil {
 		return nil
 	}

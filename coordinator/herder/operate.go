@@ -143,7 +143,7 @@ func canonical(m map[string]any) string {
 	return string(b)
 }
 
-func (h *Herder) previewSource(s *stored, out *api.OffsetsPreview) error {
+func (h *Herder) previewSource(s *offsetStore, out *api.OffsetsPreview) error {
 	forgotten := 0
 	for _, m := range out.Moves {
 		if m.To == nil {

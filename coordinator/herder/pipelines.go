@@ -19,6 +19,8 @@ import (
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
+	"github.com/millrace/millrace/internal/pipeline/watch"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
@@ -58,13 +60,13 @@ func refuseAfterCutover(pipelines *pipeline.Service, connector string) error {
 }
 
 // pipelineOf returns the pipeline of a connector, or an empty one.
-func pipelineOf(pipelines *pipeline.Service, connector string) *pipeline.Pipeline {
-	for _, p := range pipelines.All() {
-		if slices.ContainsFunc(p.Members, func(m pipeline.Member) bool { return m.Name == connector }) {
+func pipelineOf(pipelines *pipeline.Service, connector string) *stored.Pipeline {
+	for _, p := range pipelines.Live.All() {
+		if slices.ContainsFunc(p.Members, func(m stored.Member) bool { return m.Name == connector }) {
 			return p
 		}
 	}
-	return &pipeline.Pipeline{}
+	return &stored.Pipeline{}
 }
 
 // storedSpec is the JSON of a pipeline in the Raft state.
@@ -75,24 +77,24 @@ type storedSpec struct {
 	Heals   bool     `json:"heals,omitempty"`
 	Returns bool     `json:"returns,omitempty"`
 
-	CutoverRequest *api.StartCheck    `json:"cutover_request,omitempty"`
-	Intent         *pipeline.Intent   `json:"intent,omitempty"`
-	Outdated       *pipeline.Outdated `json:"outdated,omitempty"`
+	CutoverRequest *api.StartCheck  `json:"cutover_request,omitempty"`
+	Intent         *stored.Intent   `json:"intent,omitempty"`
+	Outdated       *stored.Outdated `json:"outdated,omitempty"`
 
-	Feeds map[string]pipeline.Feed `json:"feeds,omitempty"`
+	Feeds map[string]stored.Feed `json:"feeds,omitempty"`
 }
 
-func encodeSpec(p *pipeline.Pipeline) (string, error) {
+func encodeSpec(p *stored.Pipeline) (string, error) {
 	text, err := json.Marshal(storedSpec{
 		p.Spec, p.CutOver, p.Skipped, p.Heals, p.Returns, p.CutoverRequest, p.Intent, p.Outdated, p.Feeds,
 	})
 	return string(text), err
 }
 
-// pipelineCluster implements pipeline.Cluster.
+// pipelineCluster implements stored.Cluster.
 type pipelineCluster struct{ h *Herder }
 
-func (c pipelineCluster) Load(name string) (list []*pipeline.Pipeline) {
+func (c pipelineCluster) Load(name string) (list []*stored.Pipeline) {
 	c.h.c.View(func(s *state.State) { list = pipelinesOf(s, name) })
 	return list
 }
@@ -114,23 +116,23 @@ func (c pipelineCluster) Names() (names []string) {
 }
 
 // pipelinesOf returns the pipeline with a name, or all pipelines if the name is empty.
-func pipelinesOf(s *state.State, name string) (list []*pipeline.Pipeline) {
+func pipelinesOf(s *state.State, name string) (list []*stored.Pipeline) {
 	var selected []*commandv1.Pipeline
 	if name == "" {
 		selected = s.Pipelines()
-	} else if stored, ok := s.Pipeline(name); ok {
-		selected = append(selected, stored)
+	} else if entry, ok := s.Pipeline(name); ok {
+		selected = append(selected, entry)
 	}
-	for _, stored := range selected {
-		p := &pipeline.Pipeline{ID: stored.Id, Index: stored.Index, Created: time.UnixMilli(stored.CreatedUnixMs)}
+	for _, entry := range selected {
+		p := &stored.Pipeline{ID: entry.Id, Index: entry.Index, Created: time.UnixMilli(entry.CreatedUnixMs)}
 		var spec storedSpec
-		_ = json.Unmarshal([]byte(stored.Spec), &spec) // a pipeline from a damaged backup can still be deleted
+		_ = json.Unmarshal([]byte(entry.Spec), &spec) // a pipeline from a damaged backup can still be deleted
 		p.Spec, p.CutOver, p.Skipped, p.Heals = spec.PipelineSpec, spec.CutOver, spec.Skipped, spec.Heals
-		p.Spec.Name, p.Returns, p.CutoverRequest = stored.Name, spec.Returns, spec.CutoverRequest
+		p.Spec.Name, p.Returns, p.CutoverRequest = entry.Name, spec.Returns, spec.CutoverRequest
 		p.Intent, p.Outdated, p.Feeds = spec.Intent, spec.Outdated, spec.Feeds
-		for _, m := range stored.Members {
+		for _, m := range entry.Members {
 			if connector, ok := s.Connector(m.Connector); ok {
-				p.Members = append(p.Members, pipeline.Member{
+				p.Members = append(p.Members, stored.Member{
 					Name: m.Connector, Role: m.Role, Part: m.Part, Config: connector.Config, State: connector.Target,
 				})
 			}
@@ -140,16 +142,16 @@ func pipelinesOf(s *state.State, name string) (list []*pipeline.Pipeline) {
 	return list
 }
 
-func (c pipelineCluster) Store(ctx context.Context, p *pipeline.Pipeline, detail string) error {
-	spec, err := encodeSpec(pipeline.WithFeeds(ctx, c, p))
+func (c pipelineCluster) Store(ctx context.Context, p *stored.Pipeline, detail string) error {
+	spec, err := encodeSpec(stored.WithFeeds(ctx, c, p))
 	if err != nil {
 		return err
 	}
-	stored := &commandv1.Pipeline{Name: p.Spec.Name, Spec: spec, Id: p.ID}
-	put := &commandv1.PutPipeline{Pipeline: stored, ExpectedIndex: p.Index, Detail: detail}
-	members, _ := p.WithReaders()
+	entry := &commandv1.Pipeline{Name: p.Spec.Name, Spec: spec, Id: p.ID}
+	put := &commandv1.PutPipeline{Pipeline: entry, ExpectedIndex: p.Index, Detail: detail}
+	members, _ := watch.WithReaders(p)
 	for _, m := range members {
-		stored.Members = append(stored.Members, &commandv1.PipelineMember{Connector: m.Name, Role: m.Role, Part: m.Part})
+		entry.Members = append(entry.Members, &commandv1.PipelineMember{Connector: m.Name, Role: m.Role, Part: m.Part})
 		connector := &commandv1.PutConnector{Name: m.Name, Config: m.Config, InitialState: m.State}
 		put.Connectors = append(put.Connectors, connector)
 	}
@@ -264,15 +266,15 @@ func (c pipelineCluster) check(ctx context.Context, given map[string]string, off
 	return append(problems, c.h.noFunction(p, given)...)
 }
 
-func (c pipelineCluster) Report(name string) pipeline.Report {
+func (c pipelineCluster) Report(name string) stored.Report {
 	connector, err := c.h.connector(name)
 	if err != nil {
-		return pipeline.Report{}
+		return stored.Report{}
 	}
 	units := c.h.units(connector)
 	tasks := c.h.taskProgress(connector, units)
 	outdated := func(t api.TaskProgress) bool { return t.Epoch < connector.Generation }
-	return pipeline.Report{
+	return stored.Report{
 		Tasks: tasks, Problems: c.h.judge(connector, units),
 		Current: connector.PlannedIndex == connector.ConfigIndex && len(tasks) > 0 &&
 			!slices.ContainsFunc(tasks, outdated),
@@ -335,7 +337,7 @@ func (c pipelineCluster) LoadParked(ctx context.Context, log *parked.Log) error 
 	return c.withAdmin(ctx, func(admin *kafka.Admin) error { return log.Load(ctx, c.Kafka(), admin) })
 }
 
-// SinkNotes implements pipeline.Cluster.
+// SinkNotes implements stored.Cluster.
 func (c pipelineCluster) SinkNotes(ctx context.Context, name string) (notes map[string]json.RawMessage, err error) {
 	err = c.withAdmin(ctx, func(admin *kafka.Admin) (err error) {
 		notes, err = kafka.ReadNotes(ctx, c.Kafka(), admin, c.h.kafka.OffsetsTopic, name)
@@ -396,7 +398,7 @@ func (c pipelineCluster) StartAtEnd(ctx context.Context, connector, topic string
 	})
 }
 
-// TopicRange implements pipeline.Cluster.
+// TopicRange implements stored.Cluster.
 func (c pipelineCluster) TopicRange(ctx context.Context, topic string) (first, end int64, err error) {
 	err = c.withAdmin(ctx, func(admin *kafka.Admin) error {
 		topics, err := admin.Topics(ctx) // asking for the topic itself could create it

@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api/fault"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
@@ -39,7 +39,7 @@ func (h *Herder) reconcileBackup(ctx context.Context, backup *commandv1.Image) (
 type restoration struct {
 	image *commandv1.Image
 	// latest has the fingerprints of the definitions that ran last, by pipeline.
-	latest map[string]pipeline.Fingerprint
+	latest map[string]stored.Fingerprint
 	notes  []string
 }
 
@@ -138,7 +138,7 @@ func (r *restoration) holdOutdated() error {
 }
 
 // hold puts an outdated pipeline into the image.
-func (r *restoration) hold(p *pipeline.Pipeline) error {
+func (r *restoration) hold(p *stored.Pipeline) error {
 	spec, err := encodeSpec(p)
 	if err != nil {
 		return err
@@ -149,7 +149,7 @@ func (r *restoration) hold(p *pipeline.Pipeline) error {
 		}
 	}
 	for _, c := range r.image.Connectors {
-		if slices.ContainsFunc(p.Members, func(m pipeline.Member) bool { return m.Name == c.Name }) {
+		if slices.ContainsFunc(p.Members, func(m stored.Member) bool { return m.Name == c.Name }) {
 			c.TargetState, c.TaskConfigs, c.PlannedIndex = commandv1.TargetState_TARGET_STATE_STOPPED, nil, 0
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/coordinator/state"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
@@ -28,7 +28,7 @@ func pipelineImage(spec, connector, digest string) *commandv1.Image {
 	}
 }
 
-func onlyPipeline(t *testing.T, image *commandv1.Image) (*pipeline.Pipeline, pipeline.Fingerprint) {
+func onlyPipeline(t *testing.T, image *commandv1.Image) (*stored.Pipeline, stored.Fingerprint) {
 	t.Helper()
 	s, err := state.FromImage(image)
 	if err != nil || len(s.Connectors()) != 1 {
@@ -53,7 +53,7 @@ func TestRestoreOfChangedPipelines(t *testing.T) {
 	} {
 		_, latest := onlyPipeline(t, test.later)
 		restoreInto := func(live *commandv1.Image) *restoration {
-			r := &restoration{image: pipelineImage(`{}`, "a", "x"), latest: map[string]pipeline.Fingerprint{"p": latest}}
+			r := &restoration{image: pipelineImage(`{}`, "a", "x"), latest: map[string]stored.Fingerprint{"p": latest}}
 			if err := errors.Join(r.keepLater(live), r.holdOutdated()); err != nil {
 				t.Fatal(err)
 			}

@@ -35,7 +35,7 @@ func (h *Herder) noteSkip(ctx context.Context, name string, change *api.Offsets)
 	if err != nil || !skips {
 		return err
 	}
-	return h.pipelines.MarkSkipped(ctx, pipeline, name)
+	return h.pipelines.Rollout.MarkSkipped(ctx, pipeline, name)
 }
 
 func (h *Herder) wouldSkip(ctx context.Context, c *state.Connector, change *api.Offsets) (bool, error) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/rowtrace"
 )
 
@@ -47,8 +47,8 @@ func (h *Herder) Deliveries(ctx context.Context, name, target string) (*api.Deli
 type traceLeader struct{ pipelineCluster }
 
 // Routes implements rowtrace.Leader.
-func (l traceLeader) Routes(name string) (*pipeline.Pipeline, []pipeline.TargetRoute, error) {
-	p, err := l.h.pipelines.Get(name)
+func (l traceLeader) Routes(name string) (*stored.Pipeline, []stored.TargetRoute, error) {
+	p, err := l.h.pipelines.Live.Get(name)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -58,7 +58,7 @@ func (l traceLeader) Routes(name string) (*pipeline.Pipeline, []pipeline.TargetR
 
 // Status implements rowtrace.Leader.
 func (l traceLeader) Status(name string) (*api.PipelineStatus, error) {
-	return l.h.pipelines.Status(name)
+	return l.h.pipelines.Monitor.Status(name)
 }
 
 // Deliveries implements rowtrace.Leader.

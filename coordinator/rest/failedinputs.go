@@ -34,7 +34,7 @@ func nodeFailedInputs(s *Server, r *http.Request) (int, any, error) {
 
 func failedInputs(s *Server, r *http.Request) (int, any, error) {
 	gather := func(connector string) (*api.FailedInputs, error) { return s.gatherFailedInputs(r, connector) }
-	out, err := s.opts.Herder.Pipelines().FailedInputs(r.Context(), seg(r, 3), gather)
+	out, err := s.opts.Herder.Pipelines().Operations.FailedInputs(r.Context(), seg(r, 3), gather)
 	return http.StatusOK, out, err
 }
 

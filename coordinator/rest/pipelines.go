@@ -7,7 +7,8 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
 func pipelineRoutes() []route {
@@ -95,7 +96,7 @@ func pipelineRoutes() []route {
 }
 
 func listPipelines(s *Server, _ *http.Request) (int, any, error) {
-	return http.StatusOK, s.opts.Herder.Pipelines().List(), nil
+	return http.StatusOK, s.opts.Herder.Pipelines().Monitor.List(), nil
 }
 
 func createPipeline(s *Server, r *http.Request) (int, any, error) {
@@ -103,7 +104,7 @@ func createPipeline(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &spec); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.Pipelines().Put(r.Context(), spec, true)
+	out, err := s.opts.Herder.Pipelines().Rollout.Put(r.Context(), spec, true)
 	return http.StatusCreated, out, err
 }
 
@@ -112,7 +113,7 @@ func planPipeline(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &spec); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.Pipelines().Plan(r.Context(), spec)
+	out, err := s.opts.Herder.Pipelines().Planner.Plan(r.Context(), spec)
 	return http.StatusOK, out, err
 }
 
@@ -121,16 +122,16 @@ func surveySource(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.Pipelines().Survey(r.Context(), in)
+	out, err := s.opts.Herder.Pipelines().Planner.Survey(r.Context(), in)
 	return http.StatusOK, out, err
 }
 
 func listSystems(*Server, *http.Request) (int, any, error) {
-	return http.StatusOK, pipeline.Systems(), nil
+	return http.StatusOK, definition.Systems(), nil
 }
 
 func getPipeline(s *Server, r *http.Request) (int, any, error) {
-	p, err := s.opts.Herder.Pipelines().Get(seg(r, 3))
+	p, err := s.opts.Herder.Pipelines().Live.Get(seg(r, 3))
 	if err != nil {
 		return 0, nil, err
 	}
@@ -145,18 +146,18 @@ func putPipeline(s *Server, r *http.Request) (int, any, error) {
 	if spec.Name = cmp.Or(spec.Name, seg(r, 3)); spec.Name != seg(r, 3) {
 		return 0, nil, fault.New(fault.Invalid, "The body names pipeline %s, but the path names %s", spec.Name, seg(r, 3))
 	}
-	out, err := s.opts.Herder.Pipelines().Put(r.Context(), spec, false)
+	out, err := s.opts.Herder.Pipelines().Rollout.Put(r.Context(), spec, false)
 	return http.StatusOK, out, err
 }
 
 func deletePipeline(s *Server, r *http.Request) (int, any, error) {
 	clean := strings.EqualFold(r.URL.Query().Get("clean"), "true")
-	out, err := s.opts.Herder.Pipelines().Delete(r.Context(), seg(r, 3), clean)
+	out, err := s.opts.Herder.Pipelines().Rollout.Delete(r.Context(), seg(r, 3), clean)
 	return http.StatusOK, out, err
 }
 
 func pipelineStatus(s *Server, r *http.Request) (int, any, error) {
-	out, err := s.opts.Herder.Pipelines().Status(seg(r, 3))
+	out, err := s.opts.Herder.Pipelines().Monitor.Status(seg(r, 3))
 	if err == nil {
 		out.Actions, err = s.pipelineActions(out.Name)
 	}
@@ -175,17 +176,17 @@ func pipelineStatus(s *Server, r *http.Request) (int, any, error) {
 
 // cutoverChecker is the part of a prover that knows which pipelines support a cut-over.
 type cutoverChecker interface {
-	CanCutOver(p *pipeline.Pipeline) bool
+	CanCutOver(p *stored.Pipeline) bool
 }
 
 // pipelineActions returns the actions that apply to a pipeline.
 func (s *Server) pipelineActions(name string) (*api.PipelineActions, error) {
 	pipelines := s.opts.Herder.Pipelines()
-	p, err := pipelines.Get(name)
+	p, err := pipelines.Live.Get(name)
 	if err != nil {
 		return nil, err
 	}
-	actions := pipelines.Actions(p)
+	actions := pipelines.Monitor.Actions(p)
 	if checker, ok := s.opts.Herder.Prover().(cutoverChecker); ok {
 		actions.Cutover = checker.CanCutOver(p)
 	}
@@ -193,15 +194,15 @@ func (s *Server) pipelineActions(name string) (*api.PipelineActions, error) {
 }
 
 func pausePipeline(s *Server, r *http.Request) (int, any, error) {
-	return http.StatusAccepted, nil, s.opts.Herder.Pipelines().Pause(r.Context(), seg(r, 3))
+	return http.StatusAccepted, nil, s.opts.Herder.Pipelines().Rollout.Pause(r.Context(), seg(r, 3))
 }
 
 func resumePipeline(s *Server, r *http.Request) (int, any, error) {
-	return http.StatusAccepted, nil, s.opts.Herder.Pipelines().Resume(r.Context(), seg(r, 3))
+	return http.StatusAccepted, nil, s.opts.Herder.Pipelines().Rollout.Resume(r.Context(), seg(r, 3))
 }
 
 func reloadPipeline(s *Server, r *http.Request) (int, any, error) {
-	out, err := s.opts.Herder.Pipelines().Reload(r.Context(), seg(r, 3))
+	out, err := s.opts.Herder.Pipelines().Rollout.Reload(r.Context(), seg(r, 3))
 	return http.StatusOK, out, err
 }
 
@@ -210,7 +211,7 @@ func changePipelineTable(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.Pipelines().ChangeTable(r.Context(), seg(r, 3), in)
+	out, err := s.opts.Herder.Pipelines().Operations.ChangeTable(r.Context(), seg(r, 3), in)
 	return http.StatusOK, out, err
 }
 
@@ -219,12 +220,12 @@ func syncPipeline(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.Pipelines().Sync(r.Context(), seg(r, 3), in.Token)
+	out, err := s.opts.Herder.Pipelines().Waiter.Sync(r.Context(), seg(r, 3), in.Token)
 	return http.StatusOK, out, err
 }
 
 func listParkedRows(s *Server, r *http.Request) (int, any, error) {
-	out, err := s.opts.Herder.Pipelines().Parked(r.Context(), seg(r, 3))
+	out, err := s.opts.Herder.Pipelines().Operations.Parked(r.Context(), seg(r, 3))
 	return http.StatusOK, out, err
 }
 
@@ -233,7 +234,7 @@ func retryParkedRows(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.Pipelines().RetryParked(r.Context(), seg(r, 3), in)
+	out, err := s.opts.Herder.Pipelines().Operations.RetryParked(r.Context(), seg(r, 3), in)
 	return http.StatusOK, out, err
 }
 
@@ -242,7 +243,7 @@ func replayPipeline(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.Pipelines().Replay(r.Context(), seg(r, 3), in)
+	out, err := s.opts.Herder.Pipelines().Replays.Replay(r.Context(), seg(r, 3), in)
 	return http.StatusOK, out, err
 }
 
@@ -251,7 +252,7 @@ func confirmCopies(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.Pipelines().Confirm(r.Context(), seg(r, 3), in)
+	out, err := s.opts.Herder.Pipelines().Operations.Confirm(r.Context(), seg(r, 3), in)
 	return http.StatusOK, out, err
 }
 
@@ -260,7 +261,7 @@ func acceptTable(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.Pipelines().Accept(r.Context(), seg(r, 3), in)
+	out, err := s.opts.Herder.Pipelines().Operations.Accept(r.Context(), seg(r, 3), in)
 	return http.StatusOK, out, err
 }
 
@@ -269,6 +270,6 @@ func undoIncident(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.Pipelines().Undo(r.Context(), seg(r, 3), in)
+	out, err := s.opts.Herder.Pipelines().Operations.Undo(r.Context(), seg(r, 3), in)
 	return http.StatusOK, out, err
 }

@@ -10,7 +10,8 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
-	"github.com/millrace/millrace/internal/pipeline"
+	pipelinefile "github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/planning"
 )
 
 // splitFiles separates the files of pipelines from those of connectors.
@@ -21,7 +22,7 @@ func splitFiles(files []string) (pipelines, connectors []string) {
 		if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() && filepath.Ext(file) != ".properties" {
 			text, _ = os.ReadFile(file)
 		}
-		if pipeline.IsFile(text) {
+		if pipelinefile.IsFile(text) {
 			pipelines = append(pipelines, file)
 		} else {
 			connectors = append(connectors, file)
@@ -47,7 +48,7 @@ func (c *client) planPipelines(ctx context.Context, files []string) (steps []ste
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", file, err)
 		}
-		if err := pipeline.Refusal(plan); err != nil && plan.Action != api.PlanUnchanged {
+		if err := planning.Refusal(plan); err != nil && plan.Action != api.PlanUnchanged {
 			bad = append(bad, problem{File: file, Key: "pipeline", Message: err.Error()})
 		}
 		steps = append(steps, step{

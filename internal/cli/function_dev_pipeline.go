@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
 // readTable returns the first rows of a pipeline's table, as the function's step would get them.
@@ -55,7 +55,7 @@ func ownStep(spec *api.PipelineSpec, given, folder string) (string, error) {
 	var names, labels []string
 	for _, t := range spec.Targets {
 		names = append(names, t.Function)
-		for _, step := range (&pipeline.Pipeline{Spec: *spec}).Route("", cmp.Or(t.Name, api.RoleTarget)) {
+		for _, step := range (&stored.Pipeline{Spec: *spec}).Route("", cmp.Or(t.Name, api.RoleTarget)) {
 			names, labels = append(names, step.Function), append(labels, step.Label)
 		}
 	}

@@ -18,7 +18,8 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
-	"github.com/millrace/millrace/internal/pipeline"
+	pipelinefile "github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/planning"
 )
 
 // specFlags define a pipeline on the command line.
@@ -34,7 +35,7 @@ type specFlags struct {
 func (f *specFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVarP(&f.file, "file", "f", "", "Pipeline file in YAML or JSON, instead of the other flags; - reads standard input.")
-	systems := pipeline.Systems()
+	systems := pipelinefile.Systems()
 	flags.StringArrayVar(&f.from, "from", nil, "URL of the source: "+schemesOf(systems.Sources)+". Can be repeated.")
 	flags.StringArrayVar(&f.to, "to", nil, "URL of the target: "+schemesOf(systems.Targets)+". Can be repeated.")
 	flags.StringArrayVar(&f.functions, "function", nil, "Deployed function that changes the rows, as NAME or "+
@@ -96,7 +97,7 @@ func (f *specFlags) spec(stdin io.Reader, args []string) (spec api.PipelineSpec,
 		return spec, fault.New(fault.Invalid, "give NAME with --from URL and --to URL or --function NAME, or give --file")
 	}
 	spec = f.build(args[0])
-	if err := pipeline.Validate(spec); err != nil {
+	if err := pipelinefile.Validate(spec); err != nil {
 		flags := strings.NewReplacer("sources[0].url", "--from", "targets[0].url", "--to", "targets[0].shape", "--shape",
 			"targets[0].function", "--function", "steps[0]", "--function", "targets[0].for", "--for",
 			"targets[0].types.", "--type ", "targets[0].types", "--type")
@@ -139,9 +140,9 @@ func (f *specFlags) build(pipelineName string) api.PipelineSpec {
 		}
 	}
 	// The flags for copies skip the targets of events. Without any copy they stay, and are an error.
-	copies := slices.ContainsFunc(spec.Targets, func(t api.PipelineTarget) bool { return !pipeline.GetsEvents(t) })
+	copies := slices.ContainsFunc(spec.Targets, func(t api.PipelineTarget) bool { return !pipelinefile.GetsEvents(t) })
 	for i, t := range spec.Targets {
-		if spec.Targets[i].Types = f.typesByKey(); copies && pipeline.GetsEvents(t) {
+		if spec.Targets[i].Types = f.typesByKey(); copies && pipelinefile.GetsEvents(t) {
 			spec.Targets[i] = api.PipelineTarget{Name: t.Name, URL: t.URL}
 		}
 	}
@@ -169,9 +170,9 @@ func readPipeline(stdin io.Reader, file string) (spec api.PipelineSpec, text []b
 		defer f.Close()
 		stdin = f
 	}
-	text, err = io.ReadAll(io.LimitReader(stdin, pipeline.FileBytesMax+1))
+	text, err = io.ReadAll(io.LimitReader(stdin, pipelinefile.FileBytesMax+1))
 	if err == nil {
-		spec, err = pipeline.ParseFile(text)
+		spec, err = pipelinefile.ParseFile(text)
 	}
 	if err != nil {
 		return spec, nil, fault.New(fault.Invalid, "%s: %v", file, err)
@@ -183,7 +184,7 @@ func readPipeline(stdin io.Reader, file string) (spec api.PipelineSpec, text []b
 func (c *client) planWithLines(ctx context.Context, spec api.PipelineSpec, text []byte) (*api.PipelinePlan, error) {
 	plan, err := c.api().PlanPipeline(ctx, spec)
 	if err == nil {
-		pipeline.AddLines(plan, text)
+		planning.AddLines(plan, text)
 	}
 	return plan, err
 }
@@ -204,7 +205,7 @@ func pipelinePlanCommand(c *client) *cobra.Command {
 				return err
 			}
 			err = c.show(cmd, plan, func(w io.Writer) { showPipelinePlan(w, plan, detail) })
-			return cmp.Or(err, pipeline.Refusal(plan))
+			return cmp.Or(err, planning.Refusal(plan))
 		},
 	}
 	flags.add(cmd)
@@ -270,7 +271,7 @@ func (c *client) reviewPlan(
 	if !c.json {
 		err = c.show(cmd, nil, func(w io.Writer) { showPipelinePlan(w, plan, planDetail{}) })
 	}
-	if err = cmp.Or(err, pipeline.Refusal(plan)); err != nil {
+	if err = cmp.Or(err, planning.Refusal(plan)); err != nil {
 		return nil, err
 	}
 	overwrites := func(t api.PlannedTable) bool {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/network/backoff"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/live"
 	"github.com/millrace/millrace/internal/telemetry/obs"
 	"github.com/millrace/millrace/internal/verify/pipelinecheck"
 	"github.com/millrace/millrace/internal/verify/remote"
@@ -24,23 +24,24 @@ func (n *node) setUpComparisons() func(context.Context) {
 		IsWorker: slices.Contains(n.v.List(config.NodeRoles), "worker"),
 	}
 	s := pipelinecheck.New(pipelinecheck.Cluster{
-		Pipelines: pipelines.All, Pause: pipelines.Pause, Progress: h.BriefProgress, Signal: h.Signal,
-		Node: n.id, Workers: n.jobs, Status: pipelines.Status,
-		MarkCutover: pipelines.MarkCutover, Store: results.Put, Log: log, Draft: pipelines.Draft,
-		Kafka: pipelines.Kafka, StopConnector: pipelines.StopConnector, SetState: h.SetTarget,
-		PlanReverse: pipelines.PlanReverse, Pipeline: pipelines.Get, Supervisor: pipelines.Supervisor,
-		NewToken: pipelines.NewToken, Findings: pipelines.Findings, ReportSchema: pipelines.ReportSchema,
-		AskSink: pipelines.AskSink,
+		Pipelines: pipelines.Live.All, Pause: pipelines.Rollout.Pause, Progress: h.BriefProgress, Signal: h.Signal,
+		Node: n.id, Workers: n.jobs, Status: pipelines.Monitor.Status,
+		MarkCutover: pipelines.Cutovers.MarkCutover, Store: results.Put, Log: log, Draft: pipelines.Planner.Draft,
+		Kafka: pipelines.Live.Kafka, StopConnector: pipelines.Cutovers.StopConnector, SetState: h.SetTarget,
+		PlanReverse: pipelines.Cutovers.PlanReverse, Pipeline: pipelines.Live.Get, Supervisor: pipelines.Live.Supervisor,
+		NewToken: pipelines.Live.NewToken, Findings: pipelines.Monitor.Findings,
+		ReportSchema: pipelines.Cutovers.ReportSchema,
+		AskSink:      pipelines.Operations.AskSink,
 	})
-	h.Comparer, pipelines.Proofs = n.compare, s.Proofs
-	pipelines.TakesTransactions, pipelines.IsDeterministic = n.takesTransactions, n.isDeterministic
-	pipelines.SweepRates = config.SweepRates(n.v)
-	pipelines.Comparisons, pipelines.Probe = s.Comparisons, s.Probe
+	h.Comparer, pipelines.Live.Proofs = n.compare, s.Proofs
+	pipelines.Planner.TakesTransactions, pipelines.Planner.IsDeterministic = n.takesTransactions, n.isDeterministic
+	pipelines.Leader.SweepRates = config.SweepRates(n.v)
+	pipelines.Monitor.Comparisons, pipelines.Waiter.Probe = s.Comparisons, s.Probe
 	h.SetProver(s)
 	n.metrics.Add(func(emit obs.Emit) {
 		if n.leads() && results.Term().Settled {
 			s.Collect(emit)
-			pipelines.Collect(emit)
+			pipelines.Monitor.Collect(emit)
 		}
 	})
 	return func(ctx context.Context) {
@@ -73,11 +74,11 @@ func (n *node) proveDuringTerm(ctx context.Context, s *pipelinecheck.Service) {
 	} else if term.Settled {
 		defer s.BeginTerm(results.Restored(pipelinecheck.KeyPrefix))()
 		s.FinishCutovers(ctx)
-		var memory pipeline.Memory = results
+		var memory live.Memory = results
 		if !term.Restored {
 			memory = noMemory{}
 		}
-		running.Go(func() { n.herder.Pipelines().Lead(ctx, memory, s, n.log.With("component", "coordinator")) })
+		running.Go(func() { n.herder.Pipelines().Leader.Lead(ctx, memory, s, n.log.With("component", "coordinator")) })
 	}
 	for ctx.Err() == nil && results.Term() == term && n.leads() == leading {
 		_ = backoff.Sleep(ctx, 250*time.Millisecond) // the loop checks ctx

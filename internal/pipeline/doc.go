@@ -1,16 +1,20 @@
-// Package pipeline turns the definition of a pipeline into ordinary connectors, and manages them as a group.
+// Package pipeline connects the parts that turn the definition of a pipeline into ordinary connectors,
+// and manage them as a group. Service runs on the leader.
 //
-// Parsing (file.go, address.go, params.go, spec.go), expansion (expand.go, steps.go, events.go,
-// names.go) and the status (status.go) do no I/O. They know a source or target only by its
-// connectors.Endpoint.
+// Each part imports only the parts before it in this list. The parts with a star are pure.
 //
-// Service runs on the leader, and stores each change of a pipeline with Raft. It has no loop of its
-// own: package control decides what happens to the copies, and package supervisor runs that. This
-// package supplies their policies (policy.go) and facts (facts.go), carries out their orders
-// (watch.go), and shows their states (copystatus.go, incidents.go, metrics.go).
-//
-// A change loads as little as it can (change.go). The source's config asks for these loads, because a
-// crash could lose a signal, and an old task could consume it. The names of connectors and topics
-// contain a random ID. A change that invalidates the streams, such as another source, gets a new ID.
-// The new connectors have no offsets, so they load all tables again.
+//	definition*  the file, and its validation
+//	stored       the pipeline in Raft, and the interface to the cluster
+//	expansion*   the configs of the connectors
+//	revision     the connectors that an edit keeps, and the tables that it loads
+//	wording*     the file's names for the keys of connectors
+//	status*      states, problems and notes
+//	incidents*   the history of problems
+//	live         the leader's present knowledge
+//	barrier      waits until changes have arrived
+//	planning     the checks of a change
+//	rollout      carries out a change
+//	replay, cutover, operations   the requests of users
+//	monitor      serves the status and the metrics
+//	watch        connects each pipeline to its supervisor, which runs package control
 package pipeline

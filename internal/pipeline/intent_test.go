@@ -13,6 +13,12 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/dev/testkit/fixture"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/expansion"
+	"github.com/millrace/millrace/internal/pipeline/revision"
+	"github.com/millrace/millrace/internal/pipeline/rollout"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
@@ -20,10 +26,10 @@ var errLeaderLost = errors.New("this node is no longer the leader")
 
 // memoryCluster stores one pipeline as JSON, and can lose its leader at any write.
 type memoryCluster struct {
-	Cluster
+	stored.Cluster
 	t      *testing.T
 	stored []byte
-	states states
+	states stored.States
 	// writesLeft is negative for no limit. With losesAnswer, the last write succeeds unnoticed.
 	writesLeft  int
 	losesAnswer bool
@@ -41,7 +47,7 @@ func maskedFile(mask, target string) string {
 }
 
 func newMemoryCluster(t *testing.T, state commandv1.TargetState) *memoryCluster {
-	c, p := &memoryCluster{t: t, writesLeft: -1, states: states{}}, healing(t, maskedFile("old", "dw"))
+	c, p := &memoryCluster{t: t, writesLeft: -1, states: stored.States{}}, fixture.Healing(t, maskedFile("old", "dw"))
 	for i := range p.Members {
 		p.Members[i].State = state
 	}
@@ -49,12 +55,12 @@ func newMemoryCluster(t *testing.T, state commandv1.TargetState) *memoryCluster 
 	return c
 }
 
-func (c *memoryCluster) put(p *Pipeline) {
+func (c *memoryCluster) put(p *stored.Pipeline) {
 	c.stored, _ = json.Marshal(p)
-	c.states = p.states()
+	c.states = p.States()
 }
 
-func (c *memoryCluster) pipeline() *Pipeline { return c.Load("p")[0] }
+func (c *memoryCluster) pipeline() *stored.Pipeline { return c.Load("p")[0] }
 
 func (c *memoryCluster) write(effect func()) error {
 	if c.writesLeft == 0 {
@@ -68,21 +74,21 @@ func (c *memoryCluster) write(effect func()) error {
 	return nil
 }
 
-func (c *memoryCluster) Load(string) []*Pipeline {
-	p := &Pipeline{}
+func (c *memoryCluster) Load(string) []*stored.Pipeline {
+	p := &stored.Pipeline{}
 	if json.Unmarshal(c.stored, p) != nil {
 		return nil
 	}
 	for i, m := range p.Members {
 		p.Members[i].State = c.states[m.Name]
 	}
-	return []*Pipeline{p}
+	return []*stored.Pipeline{p}
 }
 
-func (c *memoryCluster) Store(_ context.Context, p *Pipeline, detail string) error {
+func (c *memoryCluster) Store(_ context.Context, p *stored.Pipeline, detail string) error {
 	return c.write(func() {
 		old, next := c.pipeline(), *p
-		if old.Index != p.Index || !old.isStopped() && old.Fingerprint(nil).Digest != p.Fingerprint(nil).Digest {
+		if old.Index != p.Index || !rollout.IsStopped(old) && old.Fingerprint(nil).Digest != p.Fingerprint(nil).Digest {
 			c.t.Errorf("%q replaces a later or running pipeline", detail)
 		}
 		next.Index++
@@ -124,19 +130,25 @@ func (*memoryCluster) SinkNotes(context.Context, string) (map[string]json.RawMes
 }
 
 func (c *memoryCluster) AwaitStop(context.Context, string) error { return c.stopErr }
-func (c *memoryCluster) FunctionVersion(string) string           { return c.version }
-func (*memoryCluster) FunctionScale(string) settings             { return nil }
-func (*memoryCluster) Report(string) Report                      { return Report{} }
-func (*memoryCluster) Readers(string) []string                   { return nil }
-func (*memoryCluster) TopicPrefix() string                       { return "millrace." }
-func (*memoryCluster) StateTopic(connector string) string        { return connector + ".state" }
+
+func (c *memoryCluster) FunctionVersion(string) string { return c.version }
+
+func (*memoryCluster) FunctionScale(string) definition.Settings { return nil }
+
+func (*memoryCluster) Report(string) stored.Report { return stored.Report{} }
+
+func (*memoryCluster) Readers(string) []string { return nil }
+
+func (*memoryCluster) TopicPrefix() string { return "millrace." }
+
+func (*memoryCluster) StateTopic(connector string) string { return connector + ".state" }
 
 // apply is Put without the plan, which needs servers.
 func (c *memoryCluster) apply(file string) error {
 	s := NewService(c)
-	change, err := s.prepare(c.t.Context(), mustParse(c.t, file))
+	change, err := revision.NewReviser(c).Prepare(c.t.Context(), fixture.Parse(c.t, file))
 	if err == nil {
-		_, err = s.carryOut(c.t.Context(), change)
+		_, err = s.Rollout.CarryOut(c.t.Context(), change)
 	}
 	return err
 }
@@ -144,7 +156,7 @@ func (c *memoryCluster) apply(file string) error {
 // interrupt leaves a change of the mask in the stage stop, with stopped connectors.
 func (c *memoryCluster) interrupt() {
 	c.writesLeft = 2
-	if err := c.apply(maskedFile("new", "dw")); err == nil || !c.pipeline().isStopped() {
+	if err := c.apply(maskedFile("new", "dw")); err == nil || !rollout.IsStopped(c.pipeline()) {
 		c.t.Fatalf("the change has ended with %v", err)
 	}
 	c.writesLeft = -1
@@ -157,7 +169,7 @@ func (c *memoryCluster) outcome() string {
 		text += fmt.Sprintln(p.Spec.Steps[0].Mapping, "changing:", p.Changing())
 		for _, m := range p.Members {
 			text += fmt.Sprintln(m.Part, m.State, "kept:", strings.HasSuffix(m.Name, ".id"),
-				"placed:", slices.Contains(c.placed, m.Name), "requests:", len(layoutOf(p, "").requests[m.Part]))
+				"placed:", slices.Contains(c.placed, m.Name), "requests:", len(expansion.LayoutOf(p, "").Requests[m.Part]))
 		}
 	}
 	return text
@@ -180,14 +192,18 @@ func TestNewLeaderFinishesChanges(t *testing.T) {
 		"all connectors": func(c *memoryCluster) error {
 			return c.apply(strings.Replace(maskedFile("old", "dw"), "name: db", "name: other", 1))
 		},
-		"stranded": func(c *memoryCluster) error { return NewService(c).replacePart(t.Context(), c.pipeline(), "dw") },
+		"stranded": func(c *memoryCluster) error {
+			return NewService(c).Rollout.ReplacePart(t.Context(), c.pipeline(), "dw")
+		},
 		"delete": func(c *memoryCluster) error {
-			_, err := NewService(c).Delete(t.Context(), "p", false)
+			_, err := NewService(c).Rollout.Delete(t.Context(), "p", false)
 			return err
 		},
 	}
 	for name, change := range changes {
-		for _, was := range [][2]commandv1.TargetState{{running, running}, {paused, paused}, {running, paused}} {
+		for _, was := range [][2]commandv1.TargetState{
+			{stored.Running, stored.Running}, {stored.Paused, stored.Paused}, {stored.Running, stored.Paused},
+		} {
 			t.Run(fmt.Sprint(name, was), func(t *testing.T) {
 				checkCrashes(t, change, func() *memoryCluster {
 					c := newMemoryCluster(t, was[0])
@@ -217,7 +233,7 @@ func checkCrashes(t *testing.T, change func(*memoryCluster) error, start func() 
 		_ = change(c)
 		for limit := range writes + 1 {
 			c.writesLeft = limit
-			_ = NewService(c).FinishChange(t.Context(), "p")
+			_ = NewService(c).Rollout.FinishChange(t.Context(), "p")
 		}
 		if got, want := c.outcome(), calm.outcome(); got != want {
 			t.Errorf("after a crash at write %d:\n%swithout:\n%s", 1+crash/2, got, want)
@@ -227,8 +243,8 @@ func checkCrashes(t *testing.T, change func(*memoryCluster) error, start func() 
 
 func TestFailedChangeIsUndone(t *testing.T) {
 	t.Parallel()
-	c := newMemoryCluster(t, running)
-	c.states["p.dw.id"], c.stopErr = paused, errors.New("a task hangs")
+	c := newMemoryCluster(t, stored.Running)
+	c.states["p.dw.id"], c.stopErr = stored.Paused, errors.New("a task hangs")
 	before := c.outcome()
 	if err := c.apply(maskedFile("new", "dw")); !errors.Is(err, c.stopErr) {
 		t.Errorf("got %v", err)
@@ -238,9 +254,10 @@ func TestFailedChangeIsUndone(t *testing.T) {
 
 func TestPauseDuringInterruptedChange(t *testing.T) {
 	t.Parallel()
-	c := newMemoryCluster(t, running)
+	c := newMemoryCluster(t, stored.Running)
 	c.interrupt()
-	if err := NewService(c).Pause(t.Context(), "p"); err != nil || slices.Contains(c.history, running.String()) {
+	if err := NewService(c).Rollout.Pause(t.Context(), "p"); err != nil ||
+		slices.Contains(c.history, stored.Running.String()) {
 		t.Errorf("%v, after %q", err, c.history)
 	}
 	c.require(`"new") changing: false`, "db TARGET_STATE_PAUSED")
@@ -249,33 +266,33 @@ func TestPauseDuringInterruptedChange(t *testing.T) {
 func TestFinishChangeWaits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c, hangs := newMemoryCluster(t, running), errors.New("a task hangs")
+		c, hangs := newMemoryCluster(t, stored.Running), errors.New("a task hangs")
 		c.interrupt()
 		s := NewService(c)
 		finish := func(want error, outcome string) {
 			t.Helper()
-			if err := s.FinishChange(t.Context(), "p"); !strings.HasSuffix(fmt.Sprint(err), fmt.Sprint(want)) {
+			if err := s.Rollout.FinishChange(t.Context(), "p"); !strings.HasSuffix(fmt.Sprint(err), fmt.Sprint(want)) {
 				t.Fatalf("got %v, want %v", err, want)
 			}
 			c.require(outcome)
 		}
-		unlock, _ := s.lock(t.Context(), "p")
+		unlock, _ := s.Rollout.Lock(t.Context(), "p")
 		finish(nil, "changing: true")
 		unlock()
 		c.stopErr = hangs
 		finish(hangs, "changing: true")
 		c.stopErr = nil
 		finish(hangs, "changing: true")
-		time.Sleep(finishRetry.Max)
+		time.Sleep(rollout.FinishRetry.Max)
 		finish(nil, `"new") changing: false`)
 	})
 }
 
 func TestIntentShowsNoSecrets(t *testing.T) {
 	t.Parallel()
-	c := newMemoryCluster(t, running)
+	c := newMemoryCluster(t, stored.Running)
 	c.interrupt()
-	shown, _ := json.Marshal([]any{NewService(c).List(), c.history, c.pipeline().Fingerprint(nil)})
+	shown, _ := json.Marshal([]any{NewService(c).Monitor.List(), c.history, c.pipeline().Fingerprint(nil)})
 	if !strings.Contains(string(c.stored), "hunter2") || strings.Contains(string(shown), "hunter2") {
 		t.Errorf("stored: %s\nshown: %s", c.stored, shown)
 	}
@@ -283,8 +300,9 @@ func TestIntentShowsNoSecrets(t *testing.T) {
 
 func TestOnlyUsersRemoveManyRows(t *testing.T) {
 	t.Parallel()
-	c := newMemoryCluster(t, running)
-	err := errors.Join(NewService(c).replacePart(t.Context(), c.pipeline(), "dw"), c.apply(maskedFile("new", "dw")))
+	c := newMemoryCluster(t, stored.Running)
+	err := errors.Join(NewService(c).Rollout.ReplacePart(t.Context(), c.pipeline(), "dw"),
+		c.apply(maskedFile("new", "dw")))
 	list := c.requests()
 	if err != nil || len(list) != 2 || list[0].Removal != connectors.RemoveFew || list[1].Removal != connectors.RemoveAll {
 		t.Errorf("%+v, %v", list, err)
@@ -292,7 +310,7 @@ func TestOnlyUsersRemoveManyRows(t *testing.T) {
 }
 
 func (c *memoryCluster) requests() []connectors.ReloadRequest {
-	return layoutOf(c.pipeline(), "").requests[c.pipeline().With(api.RoleSource)[0].Part]
+	return expansion.LayoutOf(c.pipeline(), "").Requests[c.pipeline().With(api.RoleSource)[0].Part]
 }
 
 // reportingCluster has running tasks. Its sink confirms every sync token, unless it lags.
@@ -312,8 +330,8 @@ func (c *reportingCluster) Signal(_ context.Context, _ string, signal api.Signal
 	return nil
 }
 
-func (c *reportingCluster) Report(string) Report {
-	return Report{Current: true, Tasks: []api.TaskProgress{{
+func (c *reportingCluster) Report(string) stored.Report {
+	return stored.Report{Current: true, Tasks: []api.TaskProgress{{
 		State: "RUNNING", Markers: map[string]api.Marker{"p.in.id": {Passed: c.token, Checked: c.token}},
 		Tables: []api.TableProgress{{Source: "p.in.id", Table: "public.t", State: api.TableStreaming}},
 	}}}
@@ -323,17 +341,17 @@ func (c *reportingCluster) Report(string) Report {
 func TestResumedChangeRepeatsHandOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		p := healing(t, `{pipeline: p, sources: [{name: in, url: 'webhook://u:${env:UNSET_IN_TESTS}@localhost:1/t'}],
+		p := fixture.Healing(t, `{pipeline: p, sources: [{name: in, url: 'webhook://u:${env:UNSET_IN_TESTS}@localhost:1/t'}],
 			targets: [{name: dw, url: 'postgres://u:${env:UNSET_IN_TESTS}@dw/copy'}]}`)
-		p.Members[0].State, p.Members[1].State = running, running
+		p.Members[0].State, p.Members[1].State = stored.Running, stored.Running
 		c := &reportingCluster{memoryCluster: &memoryCluster{t: t, writesLeft: 2}}
 		c.put(p)
-		if err := NewService(c).replacePart(t.Context(), p, "dw"); err == nil || !c.pipeline().isStopped() {
+		if err := NewService(c).Rollout.ReplacePart(t.Context(), p, "dw"); err == nil || !rollout.IsStopped(c.pipeline()) {
 			t.Fatalf("the change has ended with %v", err)
 		}
 		c.writesLeft, c.signals = -1, nil
-		err := NewService(c).FinishChange(t.Context(), "p")
-		if err != nil || c.pipeline().member("p.dw.id").Name != "" || !slices.Contains(c.signals, connectors.SyncSignal) {
+		err := NewService(c).Rollout.FinishChange(t.Context(), "p")
+		if err != nil || c.pipeline().Member("p.dw.id").Name != "" || !slices.Contains(c.signals, connectors.SyncSignal) {
 			t.Errorf("%v, after the signals %q", err, c.signals)
 		}
 	})
@@ -343,17 +361,17 @@ func TestResumedChangeRepeatsHandOver(t *testing.T) {
 func TestResumedReloadWaitsForEvents(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		p := healing(t, `{pipeline: p, sources: [{name: in, url: 'postgres://u:${env:UNSET_IN_TESTS}@db/shop'}],
+		p := fixture.Healing(t, `{pipeline: p, sources: [{name: in, url: 'postgres://u:${env:UNSET_IN_TESTS}@db/shop'}],
 			targets: [{name: log, url: 'kafka:///events'}]}`)
-		p.Members = allStopped(p.Members)
-		p.Intent = &Intent{
-			Stage: stageStop, Before: states{"p.in.id": running, "p.log.id": running},
-			Next: &successor{Spec: p.Spec, Members: p.Members[1:], Switched: []string{"log"}},
+		p.Members = stored.AllStopped(p.Members)
+		p.Intent = &stored.Intent{
+			Stage: stored.StageStop, Before: stored.States{"p.in.id": stored.Running, "p.log.id": stored.Running},
+			Next: &stored.Successor{Spec: p.Spec, Members: p.Members[1:], Switched: []string{"log"}},
 		}
 		c := &reportingCluster{memoryCluster: &memoryCluster{t: t, writesLeft: -1}, lags: true}
 		c.put(p)
-		err := NewService(c).FinishChange(t.Context(), "p")
-		if err == nil || c.pipeline().Changing() || c.states["p.in.id"] != running {
+		err := NewService(c).Rollout.FinishChange(t.Context(), "p")
+		if err == nil || c.pipeline().Changing() || c.states["p.in.id"] != stored.Running {
 			t.Errorf("the change is not undone: %v, %v", err, c.states)
 		}
 	})

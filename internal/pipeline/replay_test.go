@@ -7,19 +7,19 @@ import (
 	"strings"
 	"testing"
 	"time"
-)
 
-const replayFile = `{pipeline: p, sources: [{name: a, url: 'postgres://u@db/a'}, {name: b, url: 'postgres://u@db/b'}],
-	steps: [{mapping: 'row.without("card")'}],
-	targets: [{name: hook, function: f, when: 'row.id > 1'}, {name: parks, function: f, on_error: park}]}`
+	"github.com/millrace/millrace/internal/dev/testkit/fixture"
+	"github.com/millrace/millrace/internal/pipeline/revision"
+	"github.com/millrace/millrace/internal/pipeline/stored"
+)
 
 type rewindingCluster struct {
 	*memoryCluster
-	rewound offsets
+	rewound stored.Offsets
 }
 
-func (c rewindingCluster) Rewind(_ context.Context, connector string, to offsets) error {
-	if c.states[connector] != stopped {
+func (c rewindingCluster) Rewind(_ context.Context, connector string, to stored.Offsets) error {
+	if c.states[connector] != stored.Stopped {
 		c.t.Errorf("%s runs while its offsets move", connector)
 	}
 	return c.write(func() { maps.Copy(c.rewound, to) })
@@ -27,23 +27,24 @@ func (c rewindingCluster) Rewind(_ context.Context, connector string, to offsets
 
 func TestAnyLeaderFinishesTheStartOfAReplay(t *testing.T) {
 	for writes := 1; writes < 10; writes++ {
-		c, p := rewindingCluster{&memoryCluster{t: t, writesLeft: writes}, offsets{}}, healing(t, replayFile)
+		c, p := rewindingCluster{&memoryCluster{t: t, writesLeft: writes}, stored.Offsets{}},
+			fixture.Healing(t, fixture.ReplayFile)
 		for i := range p.Members {
-			p.Members[i].State = running
+			p.Members[i].State = stored.Running
 		}
 		c.put(p)
-		r := &replay{Sink: p.End("parks").Name}
-		r.From = offsets{}
-		for _, topic := range inputTopics(p.senders(p.End("parks"))...) {
+		r := &stored.Replay{Sink: p.End("parks").Name}
+		r.From = stored.Offsets{}
+		for _, topic := range stored.InputTopics(p.Senders(p.End("parks"))...) {
 			r.From[topic] = 7
 		}
-		_ = NewService(c).beginReplay(t.Context(), p, r) // the leader is lost
+		_ = NewService(c).Replays.BeginReplay(t.Context(), p, r) // the leader is lost
 		c.writesLeft = -1
-		if err := NewService(c).FinishChange(t.Context(), "p"); err != nil {
+		if err := NewService(c).Rollout.FinishChange(t.Context(), "p"); err != nil {
 			t.Fatal(err)
 		}
-		got := fmt.Sprint(len(c.rewound), len(c.pipeline().replays()), c.pipeline().Changing(), c.states)
-		if want := fmt.Sprint(2, 1, false, p.states()); got != want {
+		got := fmt.Sprint(len(c.rewound), len(c.pipeline().Replays()), c.pipeline().Changing(), c.states)
+		if want := fmt.Sprint(2, 1, false, p.States()); got != want {
 			t.Errorf("after %d writes: got %s, want %s", writes, got, want)
 		}
 	}
@@ -57,27 +58,17 @@ func TestFeedsFollowEdits(t *testing.T) {
 		{"on_error: park", "on_error: park, when: 'row.id > 3'", "0 0 0"},
 		{"db/a", "db/c", "5 0 0"},
 	} {
-		c, old := &memoryCluster{t: t}, healing(t, replayFile)
-		old.Feeds = nextFeeds(nil, old, time.Time{}, nil)
+		c, old := &memoryCluster{t: t}, fixture.Healing(t, fixture.ReplayFile)
+		old.Feeds = stored.NextFeeds(nil, old, time.Time{}, nil)
 		c.put(old)
-		change, err := NewService(c).prepare(t.Context(), mustParse(t, strings.Replace(replayFile, edit[0], edit[1], 1)))
+		change, err := revision.NewReviser(c).Prepare(t.Context(),
+			fixture.Parse(t, strings.Replace(fixture.ReplayFile, edit[0], edit[1], 1)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		feeds := nextFeeds(old, change.next, time.UnixMilli(5), func([]Member) offsets { return nil })
-		if f := feeds[change.next.End("hook").Name]; fmt.Sprint(f.JoinedMS, f.UpstreamMS, f.SelectionMS) != edit[2] {
+		feeds := stored.NextFeeds(old, change.Next, time.UnixMilli(5), func([]stored.Member) stored.Offsets { return nil })
+		if f := feeds[change.Next.End("hook").Name]; fmt.Sprint(f.JoinedMS, f.UpstreamMS, f.SelectionMS) != edit[2] {
 			t.Errorf("%q gives %+v", edit, f)
-		}
-	}
-}
-
-func TestReplayBeginsAtItsTimeUnlessTheSenderLags(t *testing.T) {
-	sender := Member{Config: map[string]string{"topics": "a"}}
-	r := &replay{Start: offsets{"a": 20}}
-	r.From = offsets{"a": 10, "other": 1}
-	for committed, want := range map[int64]int64{10: 10, 15: 15, 30: 20} {
-		if got := r.startFor(sender, offsets{"a": committed}); len(got) != 1 || got["a"] != want {
-			t.Errorf("a sender at %d continues at %v, want %d", committed, got, want)
 		}
 	}
 }

@@ -4,19 +4,21 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
 func TestRequestIDsAfterRestore(t *testing.T) {
 	t.Parallel()
 	var served uint64
 	for range 2 { // each round begins with the same backup
-		c := newMemoryCluster(t, running)
+		c := newMemoryCluster(t, stored.Running)
 		if err := c.apply(maskedFile("new", "dw")); err != nil || c.requests()[0].ID <= served {
 			t.Fatalf("%+v after the ID %d: %v", c.requests(), served, err)
 		}
 		served = c.requests()[0].ID
 	}
-	c := newMemoryCluster(t, running)
+	c := newMemoryCluster(t, stored.Running)
 	err := c.apply(strings.Replace(maskedFile("old", "dw"), "name: db", "name: other", 1))
 	if err != nil || c.requests()[0].ID != 1 {
 		t.Errorf("a new source has %+v: %v", c.requests(), err)
@@ -24,10 +26,10 @@ func TestRequestIDsAfterRestore(t *testing.T) {
 }
 
 // restoredBefore returns a cluster with the backup of a pipeline that has changed since.
-func restoredBefore(t *testing.T, change func(latest *Fingerprint)) *memoryCluster {
-	c := newMemoryCluster(t, running)
+func restoredBefore(t *testing.T, change func(latest *stored.Fingerprint)) *memoryCluster {
+	c := newMemoryCluster(t, stored.Running)
 	c.version = "1"
-	fingerprint := func() Fingerprint { return c.pipeline().Fingerprint(map[string]string{"f": "1"}) }
+	fingerprint := func() stored.Fingerprint { return c.pipeline().Fingerprint(map[string]string{"f": "1"}) }
 	latest := fingerprint()
 	change(&latest)
 	c.put(c.pipeline().AsOutdated(fingerprint(), latest))
@@ -38,20 +40,24 @@ func TestOutdatedPipelineWaitsForItsFile(t *testing.T) {
 	t.Parallel()
 	const source, sink = "db TARGET_STATE_RUNNING kept: ", "dw TARGET_STATE_RUNNING kept: "
 	for name, test := range map[string]struct {
-		change func(*Fingerprint)
+		change func(*stored.Fingerprint)
 		want   []string
 	}{
-		"mask":    {func(*Fingerprint) {}, []string{source + "true", sink + "true"}},
-		"sink":    {func(f *Fingerprint) { delete(f.Connectors, "p.dw.id") }, []string{source + "true", sink + "false"}},
-		"source":  {func(f *Fingerprint) { delete(f.Connectors, "p.db.id") }, []string{source + "false", sink + "false"}},
-		"deleted": {func(f *Fingerprint) { f.Deleted = true }, []string{source + "false", sink + "false"}},
+		"mask": {func(*stored.Fingerprint) {}, []string{source + "true", sink + "true"}},
+		"sink": {
+			func(f *stored.Fingerprint) { delete(f.Connectors, "p.dw.id") }, []string{source + "true", sink + "false"},
+		},
+		"source": {
+			func(f *stored.Fingerprint) { delete(f.Connectors, "p.db.id") }, []string{source + "false", sink + "false"},
+		},
+		"deleted": {func(f *stored.Fingerprint) { f.Deleted = true }, []string{source + "false", sink + "false"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := restoredBefore(t, func(f *Fingerprint) { f.Digest = "later"; test.change(f) })
+			c := restoredBefore(t, func(f *stored.Fingerprint) { f.Digest = "later"; test.change(f) })
 			s, held := NewService(c), c.outcome()
 			c.stopErr = errors.New("a task hangs")
 			for i, err := range []error{
-				c.apply(maskedFile("old", "dw")), s.FinishChange(t.Context(), "p"), s.Resume(t.Context(), "p"),
+				c.apply(maskedFile("old", "dw")), s.Rollout.FinishChange(t.Context(), "p"), s.Rollout.Resume(t.Context(), "p"),
 			} {
 				if err == nil {
 					t.Errorf("call %d has succeeded", i)
@@ -72,14 +78,14 @@ func TestOutdatedPipelineWaitsForItsFile(t *testing.T) {
 
 func TestOutdatedPipelineWaitsForItsFunction(t *testing.T) {
 	t.Parallel()
-	c := restoredBefore(t, func(f *Fingerprint) { f.Functions["f"] = "2" })
+	c := restoredBefore(t, func(f *stored.Fingerprint) { f.Functions["f"] = "2" })
 	if err := c.apply(maskedFile("old", "dw")); err == nil || !strings.Contains(err.Error(), "of function f") {
 		t.Errorf("the file was applied with the backup's function: %v", err)
 	}
 	for _, c.version = range []string{"1", "other", "2"} {
-		if err := NewService(c).FinishChange(t.Context(), "p"); (err == nil) != (c.version == "2") {
+		if err := NewService(c).Rollout.FinishChange(t.Context(), "p"); (err == nil) != (c.version == "2") {
 			t.Errorf("version %s: %v", c.version, err)
 		}
 	}
-	c.require(newMemoryCluster(t, running).outcome())
+	c.require(newMemoryCluster(t, stored.Running).outcome())
 }

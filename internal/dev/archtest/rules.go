@@ -8,14 +8,16 @@ import (
 )
 
 // Paths in rules: "connectors" is that package of this module, "connectors/..." it and all below, "connectors/*" those
-// directly below. "std" is the whole standard library, "std:net" one package of it and "std:net/..." that and all below.
+// directly below. "std" is the whole standard library, "std:net" one package of it and
+// "std:net/..." that and all below.
 // "other" is everyone else's modules, "other:github.com/x/y/..." a part of them.
 type rule struct {
 	from   []string // the importing packages
 	except []string // ... less these
 	allow  []string // what they may import, nothing else; empty: anything
-	deny   []string // what they may not import, though a wider pattern allows it; a path that allow names itself stays allowed
-	why    string
+	// What they may not import, though a wider pattern allows it; a path that allow names itself stays allowed.
+	deny []string
+	why  string
 }
 
 const command = "millrace/cmd/millrace"
@@ -23,7 +25,7 @@ const command = "millrace/cmd/millrace"
 var (
 	assembly = []string{
 		"millrace", "internal/cli/...", "internal/node", "internal/function/replay",
-		"internal/dev/sim/...", "internal/dev/docgen/...", "internal/dev/archtest/...",
+		"internal/dev/sim/...", "internal/dev/docgen/...", "internal/dev/archtest/...", "internal/dev/testkit/fixture",
 	}
 	forConnectors = []string{
 		"std", "other", "self", "connectors", "connectors/record", "connectors/configdef", "connectors/internal/...",
@@ -40,7 +42,7 @@ var (
 	}
 )
 
-var rules = []rule{
+var rules = append([]rule{
 	{
 		from: []string{"coordinator/..."}, deny: []string{"worker/..."},
 		why: "coordinator and worker meet only in proto/cluster, so that two neighbouring versions can share a cluster",
@@ -51,13 +53,18 @@ var rules = []rule{
 	},
 	{
 		// worker/transform is the task of the class that connectors/transform declares.
-		from: []string{"coordinator/...", "worker/..."}, except: []string{"worker/transform"}, deny: []string{"connectors/*/..."},
-		allow: []string{"std", "other", "proto/...", "internal/...", "coordinator/...", "worker/...", "connectors", "connectors/record", "connectors/configdef"},
-		why:   "the roles know connectors by contract and registry only: one that needs special treatment lacks something in the contract",
+		from: []string{"coordinator/...", "worker/..."}, except: []string{"worker/transform"},
+		deny: []string{"connectors/*/..."},
+		allow: []string{
+			"std", "other", "proto/...", "internal/...", "coordinator/...", "worker/...", "connectors", "connectors/record",
+			"connectors/configdef",
+		},
+		why: "the roles know connectors by contract and registry only: one that needs special treatment lacks something in the contract",
 	},
 	{
-		from: []string{"connectors/record/...", "connectors/configdef/..."}, allow: []string{"std", "connectors/record/...", "connectors/configdef/..."},
-		why: "records and config specs are what everyone shares: with a dependency of their own, everyone would have it",
+		from:  []string{"connectors/record/...", "connectors/configdef/..."},
+		allow: []string{"std", "connectors/record/...", "connectors/configdef/..."},
+		why:   "records and config specs are what everyone shares: with a dependency of their own, everyone would have it",
 	},
 	{
 		from: []string{"connectors"}, allow: []string{"std", "connectors/record", "connectors/configdef"},
@@ -93,10 +100,15 @@ var rules = []rule{
 			"a second Kafka client in the binary would have its own bugs",
 	},
 	{
-		from:  []string{"coordinator/state/...", "coordinator/assign/..."},
-		allow: []string{"std", "other:google.golang.org/protobuf/...", "proto/command/...", "coordinator/state/...", "coordinator/assign/..."},
-		deny:  []string{"std:net/...", "std:os/...", "std:time", "std:math/rand/...", "std:crypto/rand", "std:log/...", "std:syscall"},
-		why:   "I6: replicated state is a function of the log: no clock, no random, no I/O; times and ids arrive inside the command",
+		from: []string{"coordinator/state/...", "coordinator/assign/..."},
+		allow: []string{
+			"std", "other:google.golang.org/protobuf/...", "proto/command/...", "coordinator/state/...",
+			"coordinator/assign/...",
+		},
+		deny: []string{
+			"std:net/...", "std:os/...", "std:time", "std:math/rand/...", "std:crypto/rand", "std:log/...", "std:syscall",
+		},
+		why: "I6: replicated state is a function of the log: no clock, no random, no I/O; times and ids arrive inside the command",
 	},
 	{
 		from: []string{"..."}, except: []string{"internal/kafka", "internal/kafka/embedded", "internal/dev/testkit/brokers"},
@@ -131,6 +143,11 @@ var rules = []rule{
 		why:   "I3: the order of parallel writes is a pure function, which the simulation runs without servers",
 	},
 	{
+		from: pipelineParts("definition", "expansion", "wording", "status", "incidents"),
+		deny: []string{"std:context", "std:os", "std:net/http", "std:database/...", "internal/network/..."},
+		why:  "the expansion and the status of a pipeline are pure functions of their inputs",
+	},
+	{
 		from:  []string{"internal/pipeline/pacing"},
 		allow: []string{"std:fmt", "std:math", "std:slices", "std:strconv", "std:strings", "std:time"},
 		why:   "the pace of loads is a pure function, which a simulation runs against slow and distant sinks",
@@ -162,9 +179,11 @@ var rules = []rule{
 	},
 	{
 		from: []string{"internal/..."}, except: slices.Concat(assembly, forTests, byContract),
-		deny:  []string{"coordinator/...", "worker/...", "connectors/*/...", "internal/dev/testkit/..."},
-		allow: []string{"std", "other", "proto/...", "internal/...", "connectors", "connectors/record", "connectors/configdef"},
-		why:   "internal leaves serve both roles and belong to neither",
+		deny: []string{"coordinator/...", "worker/...", "connectors/*/...", "internal/dev/testkit/..."},
+		allow: []string{
+			"std", "other", "proto/...", "internal/...", "connectors", "connectors/record", "connectors/configdef",
+		},
+		why: "internal leaves serve both roles and belong to neither",
 	},
 	{
 		from: []string{"..."}, except: []string{"internal/telemetry/tracing", "internal/dev/..."},
@@ -224,7 +243,7 @@ var rules = []rule{
 		from: []string{"millrace"}, allow: []string{"std", "internal/cli"},
 		why: "the command as a library picks nothing and wires nothing: internal/cli and internal/node do",
 	},
-}
+}, pipelineLayers()...)
 
 // edge is one import; both ends are written as in rules.
 type edge struct{ from, to string }
@@ -237,7 +256,8 @@ func forbidden(rules []rule, e edge) []string {
 			continue
 		}
 		denied := matchAny(r.deny, e.to) && !(len(r.allow) > 0 && slices.Contains(r.allow, e.to))
-		if len(r.allow) > 0 && !matchAny(r.allow, e.to) && !(slices.Contains(r.allow, "self") && sameComponent(e.from, e.to)) {
+		if len(r.allow) > 0 && !matchAny(r.allow, e.to) &&
+			!(slices.Contains(r.allow, "self") && sameComponent(e.from, e.to)) {
 			denied = true
 		}
 		if denied {
@@ -271,4 +291,26 @@ func match(pattern, p string) bool {
 func sameComponent(a, b string) bool {
 	x, y := strings.SplitN(a, "/", 3), strings.SplitN(b, "/", 3)
 	return len(x) > 1 && len(y) > 1 && x[0] == y[0] && x[1] == y[1]
+}
+
+func pipelineParts(names ...string) (paths []string) {
+	for _, name := range names {
+		paths = append(paths, "internal/pipeline/"+name)
+	}
+	return paths
+}
+
+// pipelineLayers returns the rules that let each part of a pipeline import only the parts before it.
+func pipelineLayers() (layers []rule) {
+	parts := append(pipelineParts(
+		"definition", "stored", "expansion", "revision", "wording", "status", "incidents", "live", "barrier",
+		"planning", "rollout", "replay", "cutover", "operations", "monitor", "watch",
+	), "internal/pipeline")
+	for i := range len(parts) - 1 {
+		layers = append(layers, rule{
+			from: parts[i : i+1], deny: parts[i+1:],
+			why: "the parts of a pipeline import each other in one direction; internal/pipeline/doc.go has the order",
+		})
+	}
+	return layers
 }

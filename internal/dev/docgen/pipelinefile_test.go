@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/millrace/millrace/internal/dev/testkit"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/definition"
 )
 
 func generatePipelineFile(t *testing.T) (page, schema string) {
@@ -60,7 +60,7 @@ func TestPipelinesInPagesAreValid(t *testing.T) {
 	for name, text := range written(t) {
 		for _, block := range pipelineBlock.FindAllStringSubmatch(text, -1) {
 			n++
-			if _, err := pipeline.ParseFile([]byte(block[1])); err != nil {
+			if _, err := definition.ParseFile([]byte(block[1])); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 			if err := validate(block[1]); err != nil {
@@ -88,7 +88,7 @@ func TestSchemaAgreesWithParser(t *testing.T) {
 		file + "verify: {rows_per_second: fast}":     false,
 		source:                                       false,
 	} {
-		_, parsed := pipeline.ParseFile([]byte(text))
+		_, parsed := definition.ParseFile([]byte(text))
 		if checked := validate(text); (checked == nil) != valid || (parsed == nil) != valid {
 			t.Errorf("%s\nschema: %v\nparser: %v\nwant valid: %t", text, checked, parsed, valid)
 		}

@@ -19,7 +19,7 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
 	"github.com/millrace/millrace/internal/dev/testkit/mailbox"
 	"github.com/millrace/millrace/internal/kafka"
-	pipelinefile "github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/definition"
 )
 
 // The pages' commands run in this order, with all other pages in between: later pages use what earlier ones have made,
@@ -246,8 +246,8 @@ func (r *reader) block(ctx context.Context, t *testing.T, page, language, text s
 		r.write(t, "part.properties", r.sourceSettings(t)+text)
 		r.shell(ctx, t, page, "millrace connector validate -f part.properties")
 	case "yaml":
-		if pipelinefile.IsFile([]byte(text)) {
-			spec, err := pipelinefile.ParseFile([]byte(text))
+		if definition.IsFile([]byte(text)) {
+			spec, err := definition.ParseFile([]byte(text))
 			if err != nil {
 				t.Errorf("%s: %v", page, err)
 			}

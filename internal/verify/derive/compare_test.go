@@ -5,7 +5,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/dev/testkit"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/verify"
 )
 
@@ -23,7 +23,7 @@ func TestKeyCheckDoubtsExtraRowsIfKeysMayChange(t *testing.T) {
 		keys := map[string]string{transform.Mapping: text, transform.MappingDeletes: "true"}
 		engine := Engine{Runtime: workerMapping{}, Dir: t.TempDir(), KeysOnly: true}
 		t.Cleanup(engine.Close)
-		route := engine.Route(c.from, c.tables, []pipeline.Step{{Label: "step", Keys: keys}})
+		route := engine.Route(c.from, c.tables, []definition.Step{{Label: "step", Keys: keys}})
 		got, err := route.Compare(t.Context(), name, name, findExtra)
 		check(t, err)
 		if hasDoubt := got.Doubt != ""; hasDoubt != wantsDoubt || !got.SourceKeys {

@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/trace"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -44,14 +45,14 @@ func (r *Route) KeepsKey(ctx context.Context, name string) bool {
 
 // Follow runs one change of a schema.table through steps, and returns the results that pass them. It
 // calls only deterministic functions, so the engine must not be that of a preview.
-func (e *Engine) Follow(ctx context.Context, steps []pipeline.Step, table string, m api.NodeMessage,
+func (e *Engine) Follow(ctx context.Context, steps []definition.Step, table string, m api.NodeMessage,
 ) (passage trace.Passage, results []api.NodeMessage) {
 	results = []api.NodeMessage{m}
 	for _, s := range steps {
 		if !s.Applies(table) || s.Sum != nil || s.Join != nil && !topicsOf(s.Join.Table).MatchString(m.Topic) {
 			continue
 		}
-		at := trace.Passage{Step: s.Label, IsWhen: s.Label == pipeline.WhenLabel}
+		at := trace.Passage{Step: s.Label, IsWhen: s.Label == stored.WhenLabel}
 		hadRow := hasRow(results)
 		results, at.Result, at.Why = e.runStep(ctx, s, results)
 		if at.Result != trace.Passes {
@@ -65,7 +66,7 @@ func (e *Engine) Follow(ctx context.Context, steps []pipeline.Step, table string
 }
 
 // runStep returns a step's results. For trace.NotRun, it says why.
-func (e *Engine) runStep(ctx context.Context, s pipeline.Step, in []api.NodeMessage,
+func (e *Engine) runStep(ctx context.Context, s definition.Step, in []api.NodeMessage,
 ) (out []api.NodeMessage, _ trace.StepResult, why string) {
 	text := s.Keys[transform.Mapping]
 	switch {

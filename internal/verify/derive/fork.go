@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/definition"
 )
 
 // Fork is a copy of a Route for another goroutine. It has its own engine, and knows nothing about the
@@ -24,7 +24,7 @@ func (r *Route) Fork() Fork {
 			tables = append(tables, t.SurveyedTable)
 		}
 	}
-	var steps []pipeline.Step
+	var steps []definition.Step
 	for _, s := range r.steps {
 		steps = append(steps, s.Step)
 	}

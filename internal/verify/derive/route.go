@@ -18,7 +18,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/change"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/internal/verify/lockstep"
 	"github.com/millrace/millrace/internal/verify/pairing"
@@ -128,7 +128,7 @@ type table struct {
 }
 
 type step struct {
-	pipeline.Step
+	definition.Step
 	index int
 	// topics matches the tables whose rows the step changes. It is nil for a sum.
 	topics *regexp.Regexp
@@ -154,7 +154,7 @@ type step struct {
 func nameOf(t *record.Table) string { return t.Database + "." + t.Name }
 
 // Route returns the way of a source's tables through some steps. It does no I/O.
-func (e *Engine) Route(source *pairing.End, tables []connectors.SurveyedTable, steps []pipeline.Step) *Route {
+func (e *Engine) Route(source *pairing.End, tables []connectors.SurveyedTable, steps []definition.Step) *Route {
 	r := &Route{engine: e, source: source, tables: map[string]*table{}, results: map[string]*result{}}
 	for _, t := range tables {
 		r.tables[nameOf(t.Table)] = &table{SurveyedTable: t, name: nameOf(t.Table)}

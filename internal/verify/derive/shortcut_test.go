@@ -18,7 +18,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/format/change"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/pairing"
 	"github.com/millrace/millrace/worker"
@@ -121,9 +121,9 @@ func execute(t testing.TB, on *pairing.End, format string, args ...any) {
 
 // through calls run with the results of mappings, which semicolons separate.
 func (c copies) through(t testing.TB, mappings string, run func(*verify.Derived) (*verify.Report, error)) Comparison {
-	var steps []pipeline.Step
+	var steps []definition.Step
 	for text := range strings.SplitSeq(mappings, ";") {
-		steps = append(steps, pipeline.Step{Label: "step", Keys: map[string]string{transform.Mapping: text}})
+		steps = append(steps, definition.Step{Label: "step", Keys: map[string]string{transform.Mapping: text}})
 	}
 	engine, name := Engine{Runtime: workerMapping{}, Dir: t.TempDir()}, nameOf(c.tables[0].Table)
 	defer engine.Close()

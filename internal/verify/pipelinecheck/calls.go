@@ -11,8 +11,8 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/remote"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
@@ -74,11 +74,11 @@ func idsOf(pairs []*pair) (ids []tableID) {
 
 // sentPipeline adds the states of the members, which a pipeline's JSON lacks.
 type sentPipeline struct {
-	Pipeline *pipeline.Pipeline
+	Pipeline *stored.Pipeline
 	States   []commandv1.TargetState
 }
 
-func packPipeline(p *pipeline.Pipeline) sentPipeline {
+func packPipeline(p *stored.Pipeline) sentPipeline {
 	sent := sentPipeline{Pipeline: p}
 	for _, m := range p.Members {
 		sent.States = append(sent.States, m.State)
@@ -86,7 +86,7 @@ func packPipeline(p *pipeline.Pipeline) sentPipeline {
 	return sent
 }
 
-func (s sentPipeline) unpack() *pipeline.Pipeline {
+func (s sentPipeline) unpack() *stored.Pipeline {
 	for i, state := range s.States {
 		s.Pipeline.Members[i].State = state
 	}
@@ -100,7 +100,7 @@ func (c Cluster) withLeaderLink(l *remote.Link) Cluster {
 	c.tableProgress = func(r tableRequest) (*api.Progress, error) { return callTable.Ask(l, r) }
 	c.Status = func(name string) (*api.PipelineStatus, error) { return callStatus.Ask(l, name) }
 	c.NewToken = func(passed int64) int64 { return callToken.AskOrClose(l, passed) }
-	c.Pipeline = func(name string) (*pipeline.Pipeline, error) {
+	c.Pipeline = func(name string) (*stored.Pipeline, error) {
 		sent, err := callPipeline.Ask(l, name)
 		return sent.unpack(), err
 	}

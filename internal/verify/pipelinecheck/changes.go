@@ -17,7 +17,7 @@ import (
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/status"
 )
 
 // keyBytesMax bounds the memory for the changed keys of a source. A key takes its own size and
@@ -118,7 +118,7 @@ func (r *checkRun) findChanges(ctx context.Context, pairs []*pair) error {
 		tasks, byTable := r.cluster.tasks(source.Name), map[string][]*changes{}
 		for _, p := range where(pairs, func(p *pair) bool { return p.id.source == source.Name }) {
 			c := r.newChanges(ctx, p)
-			if state, _ := r.control(p.id); state.IsWrong() || pipeline.GapOf(tasks, p.id.sink).ID != "" {
+			if state, _ := r.control(p.id); state.IsWrong() || status.GapOf(tasks, p.id.sink).ID != "" {
 				c.needWhole("it waits for a repair")
 			}
 			r.changes[p.id], byTable[p.id.table] = c, append(byTable[p.id.table], c)

@@ -12,8 +12,8 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
-	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
 const (
@@ -34,7 +34,7 @@ type check struct {
 // StartCheck starts a comparison or cut-over, which continues after ctx has ended.
 func (s *Service) StartCheck(ctx context.Context, name string, in api.StartCheck) (*api.Check, error) {
 	all := s.cluster.Pipelines()
-	at := slices.IndexFunc(all, func(p *pipeline.Pipeline) bool { return p.Spec.Name == name })
+	at := slices.IndexFunc(all, func(p *stored.Pipeline) bool { return p.Spec.Name == name })
 	switch {
 	case at < 0:
 		return nil, fault.New(fault.NotFound, "Pipeline %s not found", name)
@@ -142,7 +142,7 @@ func (s *Service) newCheckRun(open *session, in api.StartCheck) *checkRun {
 	return &checkRun{session: open, service: s, in: in}
 }
 
-func (s *Service) runCheck(ctx context.Context, p *pipeline.Pipeline, c *check) {
+func (s *Service) runCheck(ctx context.Context, p *stored.Pipeline, c *check) {
 	defer c.stop()
 	open := &session{cluster: &s.cluster, pipeline: p}
 	if c.in.Cutover { // the leader itself changes the schemas

@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/supervisor"
 )
 
 // upkeep is one run of a chore for a pipeline.
 type upkeep struct {
 	*Service
-	pipeline   *pipeline.Pipeline
+	pipeline   *stored.Pipeline
 	supervisor *supervisor.Supervisor
 }
 
@@ -37,7 +37,7 @@ func (s *Service) Chores(name string) []supervisor.Chore {
 // forgetOnEachChange deletes the results of replaced connectors, and waits for the pipeline's next change.
 func (w upkeep) forgetOnEachChange(ctx context.Context) {
 	isReplaced := func(connector string) bool {
-		return !slices.ContainsFunc(w.pipeline.Members, func(m pipeline.Member) bool { return m.Name == connector })
+		return !slices.ContainsFunc(w.pipeline.Members, func(m stored.Member) bool { return m.Name == connector })
 	}
 	w.forget(func(e entry) bool {
 		return e.Pipeline == w.pipeline.Spec.Name && (isReplaced(e.Proof.Sink) || isReplaced(e.Proof.Source))

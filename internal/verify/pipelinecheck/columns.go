@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/change"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/derive"
 )
@@ -68,7 +68,7 @@ func (s *session) planColumns(ctx context.Context, p *pair, table string) column
 // doubtEffect says why the known effect of a skipped function does not explain all that the copy may
 // lack, or returns "". A repair of a row on which the function has failed would only fail again.
 func (s *session) doubtEffect(p *pair, table string, limits derive.Limits) string {
-	tolerates := func(m pipeline.Member) bool { return strings.EqualFold(m.Config[config.ErrorsTolerance], "all") }
+	tolerates := func(m stored.Member) bool { return strings.EqualFold(m.Config[config.ErrorsTolerance], "all") }
 	switch state, _ := s.control(p.id); {
 	case table != p.id.table: // the effect on a created table is noted under its own name
 		return limits.Function + " is not deterministic"

@@ -12,9 +12,9 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/internal/verify/derive"
@@ -431,7 +431,7 @@ func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan col
 }
 
 // chunkRows returns verify.Options.ChunkRows: at most the rows of one second.
-func (s *session) chunkRows() int { return min(s.rowsPerSecond, pipeline.DefaultRowsPerSecond) }
+func (s *session) chunkRows() int { return min(s.rowsPerSecond, stored.DefaultRowsPerSecond) }
 
 // judge derives the result from a report.
 func (a *attempt) judge(r *verify.Report, err error) {

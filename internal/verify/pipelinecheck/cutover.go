@@ -16,8 +16,9 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/network/backoff"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/cutover"
 	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/internal/verify/pairing"
 )
@@ -32,13 +33,13 @@ FROM pg_locks JOIN pg_class c ON c.oid=relation JOIN pg_namespace n ON n.oid=rel
 WHERE mode='RowExclusiveLock' AND database=(SELECT oid FROM pg_database WHERE datname=current_database())`
 
 // lacksSQL reports whether a source has no database from which a cut-over could read the schema.
-func lacksSQL(m pipeline.Member) bool {
+func lacksSQL(m stored.Member) bool {
 	p, ok := connectors.Lookup(m.Config[config.ConnectorClass])
 	return ok && p.Tables == nil
 }
 
 // takesCutover reports whether a target is a mirror whose sink can complete its schema.
-func takesCutover(m pipeline.Member) bool {
+func takesCutover(m stored.Member) bool {
 	p, ok := connectors.Lookup(m.Config[config.ConnectorClass])
 	if !ok {
 		return false
@@ -169,7 +170,7 @@ func (r *checkRun) switchOver(ctx context.Context, pairs []*pair) error {
 type quietCheck func(time.Duration) error
 
 // proveWhole compares all rows of sources without writes, and returns the result of planReverse.
-func (r *checkRun) proveWhole(ctx context.Context, pairs []*pair, quiet quietCheck) (*pipeline.Reversal, error) {
+func (r *checkRun) proveWhole(ctx context.Context, pairs []*pair, quiet quietCheck) (*cutover.Reversal, error) {
 	back, err := r.planReverse(ctx, pairs)
 	if err != nil {
 		return nil, err
@@ -185,8 +186,8 @@ func (r *checkRun) proveWhole(ctx context.Context, pairs []*pair, quiet quietChe
 }
 
 // proveChanges is proveWhole for the rows that have changed since the preparation.
-func (r *checkRun) proveChanges(ctx context.Context, pairs []*pair, quiet quietCheck) (*pipeline.Reversal, error) {
-	var back *pipeline.Reversal
+func (r *checkRun) proveChanges(ctx context.Context, pairs []*pair, quiet quietCheck) (*cutover.Reversal, error) {
+	var back *cutover.Reversal
 	var unequal error
 	plan := func(ctx context.Context) (err error) { back, err = r.planReverse(ctx, pairs); return err }
 	err := r.together(ctx, plan, func(ctx context.Context) (err error) {

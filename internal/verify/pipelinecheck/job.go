@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
-	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
 const (
@@ -59,9 +59,9 @@ func (s *Service) work(ctx context.Context, open *session, batch control.Batch) 
 }
 
 // withTargets returns a pipeline with only the targets of some tasks.
-func withTargets(p *pipeline.Pipeline, tasks []control.Task) *pipeline.Pipeline {
+func withTargets(p *stored.Pipeline, tasks []control.Task) *stored.Pipeline {
 	narrow := *p
-	narrow.Members = slices.DeleteFunc(slices.Clone(p.Members), func(m pipeline.Member) bool {
+	narrow.Members = slices.DeleteFunc(slices.Clone(p.Members), func(m stored.Member) bool {
 		isFor := func(t control.Task) bool { return t.ID.Target == m.Part }
 		return m.Role == api.RoleTarget && !slices.ContainsFunc(tasks, isFor)
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/idle"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
@@ -23,7 +23,7 @@ const (
 )
 
 // suspendedTables returns the sorted names of each sink's suspended tables.
-func (c *Cluster) suspendedTables(p *pipeline.Pipeline) map[string][]string {
+func (c *Cluster) suspendedTables(p *stored.Pipeline) map[string][]string {
 	names := map[string][]string{}
 	for id, t := range c.tables(p) {
 		if t.State == api.TableSuspended {
@@ -36,7 +36,7 @@ func (c *Cluster) suspendedTables(p *pipeline.Pipeline) map[string][]string {
 	return names
 }
 
-func followsDefinitions(p *pipeline.Pipeline) bool {
+func followsDefinitions(p *stored.Pipeline) bool {
 	return !p.CutOver && (p.FollowsMigrations() || slices.ContainsFunc(p.Spec.Targets, isForApplication))
 }
 
@@ -184,7 +184,7 @@ func checkMigrations(ctx context.Context, pairs []*pair) (bool, []api.PipelinePr
 }
 
 // recordBaseline stores the schemas of a pipeline back, before the application can change one.
-func (c *Cluster) recordBaseline(ctx context.Context, p *pipeline.Pipeline) error {
+func (c *Cluster) recordBaseline(ctx context.Context, p *stored.Pipeline) error {
 	if !p.FollowsMigrations() {
 		return nil
 	}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/supervisor"
 	"github.com/millrace/millrace/internal/verify/remote"
 )
@@ -57,7 +57,7 @@ type compareResponse struct {
 }
 
 // request returns the request for a session on a worker. It completes open.
-func (s *Service) request(p *pipeline.Pipeline, open openRequest) remote.Request {
+func (s *Service) request(p *stored.Pipeline, open openRequest) remote.Request {
 	r := remote.Request{Key: p.Spec.Name}
 	for _, m := range p.Members {
 		if m.Role != api.RoleTarget || !m.AsTarget().Events {
@@ -81,7 +81,7 @@ func (s *Service) request(p *pipeline.Pipeline, open openRequest) remote.Request
 
 // Work has a worker carry out a batch of comparisons, and the repairs that the controller orders
 // after them. The orders of a lost worker stay open, so the supervisor starts another job for them.
-func (s *Service) Work(ctx context.Context, p *pipeline.Pipeline, job *supervisor.Job, batch control.Batch) {
+func (s *Service) Work(ctx context.Context, p *stored.Pipeline, job *supervisor.Job, batch control.Batch) {
 	if batch.Lane.Class == control.ChangedKeys {
 		p = withEndsOf(p, batch.Tasks)
 	} else {

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
@@ -195,7 +195,7 @@ func (r *checkRun) withoutSinks(ctx context.Context, pairs []*pair, ddl func() e
 
 // restartSink starts a stopped sink, unless a user has paused or deleted its pipeline meanwhile.
 func (r *checkRun) restartSink(ctx context.Context, id tableID) error {
-	sourceRuns := func(m pipeline.Member) bool { return m.Name == id.source && wanted(m) }
+	sourceRuns := func(m stored.Member) bool { return m.Name == id.source && wanted(m) }
 	for _, p := range r.cluster.Pipelines() {
 		if !slices.ContainsFunc(p.Members, sourceRuns) {
 			continue

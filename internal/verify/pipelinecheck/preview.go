@@ -13,7 +13,8 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/tabular"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/planning"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/derive"
 	"github.com/millrace/millrace/internal/verify/remote"
 )
@@ -70,7 +71,7 @@ func (s *Service) Preview(ctx context.Context, in api.PreviewRequest) (out *api.
 }
 
 // openSources returns the session of a preview.
-func (c *Cluster) openSources(ctx context.Context, p *pipeline.Pipeline) *session {
+func (c *Cluster) openSources(ctx context.Context, p *stored.Pipeline) *session {
 	s := &session{pipeline: p, ends: map[string]*end{}, engine: c.Steps}
 	s.engine.Preview, s.engine.Protects = true, len(p.Spec.Protect) > 0
 	for _, m := range p.With(api.RoleSource) {
@@ -104,7 +105,7 @@ func (s *session) preview(ctx context.Context, in api.PreviewRequest) (*api.Pipe
 		if in.Until == "" {
 			shown.Messages = nil
 		}
-		hideProtected(&shown, pipeline.ProtectedColumns(s.pipeline.Spec, t.Table))
+		hideProtected(&shown, planning.ProtectedColumns(s.pipeline.Spec, t.Table))
 		out.Tables, out.Remarks = append(out.Tables, shown), append(out.Remarks, remarks...)
 	}
 	slices.Sort(out.Remarks)
@@ -122,7 +123,7 @@ func preferring(list []*previewed, test func(*previewed) bool) []*previewed {
 
 // listPreviewed returns the tables that a request selects.
 func (s *session) listPreviewed(ctx context.Context, in api.PreviewRequest) (list []*previewed, err error) {
-	targets := slices.DeleteFunc(s.pipeline.With(api.RoleTarget), func(m pipeline.Member) bool {
+	targets := slices.DeleteFunc(s.pipeline.With(api.RoleTarget), func(m stored.Member) bool {
 		return in.Target != "" && m.Part != in.Target
 	})
 	if len(targets) == 0 {
@@ -156,7 +157,7 @@ func (s *session) listPreviewed(ctx context.Context, in api.PreviewRequest) (lis
 }
 
 // recordColumns returns the columns of a schema.table. It returns nil for a database and for a sum.
-func recordColumns(source pipeline.Member, tables []connectors.SurveyedTable, table string) []api.PreviewColumn {
+func recordColumns(source stored.Member, tables []connectors.SurveyedTable, table string) []api.PreviewColumn {
 	if !source.AsSource().Records {
 		return nil
 	}

@@ -11,12 +11,12 @@ import (
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/function/contracts"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
 // refuseExposingPreview refuses a preview while a table waits for its shape. Its protected values may then
 // be in a column that protect does not name. A draft with other entries is the user's correction.
-func (s *Service) refuseExposingPreview(ctx context.Context, draft *pipeline.Pipeline) error {
+func (s *Service) refuseExposingPreview(ctx context.Context, draft *stored.Pipeline) error {
 	name := draft.Spec.Name
 	stored, err := s.cluster.Draft(ctx, name, nil)
 	if err != nil || len(draft.Spec.Protect) == 0 || !slices.Equal(draft.Spec.Protect, stored.Spec.Protect) {

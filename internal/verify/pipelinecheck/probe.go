@@ -10,8 +10,8 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
-	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/supervisor"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/contract"
@@ -145,7 +145,7 @@ func (w upkeep) probeCopies(ctx context.Context) {
 }
 
 // Probe probes the copies of a pipeline once, so that a wait does not succeed on an emptied one.
-func (s *Service) Probe(ctx context.Context, p *pipeline.Pipeline, sup *supervisor.Supervisor) {
+func (s *Service) Probe(ctx context.Context, p *stored.Pipeline, sup *supervisor.Supervisor) {
 	w := upkeep{Service: s, pipeline: p, supervisor: sup}
 	for _, target := range p.With(api.RoleTarget) {
 		if e := (&prober{target: target}); wanted(target) && p.Verify().Every != "off" {

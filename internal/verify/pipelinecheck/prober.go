@@ -7,14 +7,14 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/internal/verify/remote"
 )
 
 // The leader's calls to the worker that probes a target. orderLogin is the first.
 const (
-	orderLogin  = remote.Method[pipeline.Member, []string]("login")
+	orderLogin  = remote.Method[stored.Member, []string]("login")
 	orderScreen = remote.Method[[]*probe, []*probe]("screen")
 	orderProbe  = remote.Method[probe, *probe]("probe")
 )
@@ -26,12 +26,12 @@ var errNoLogin = errors.New("the worker has no connection to the target")
 
 // prober is the leader's handle of a worker's connection to a target.
 type prober struct {
-	target pipeline.Member
+	target stored.Member
 	// job is nil while there is no connection.
 	job *remote.Job
 }
 
-func (p *prober) isFor(m pipeline.Member) bool {
+func (p *prober) isFor(m stored.Member) bool {
 	return p.target.Name == m.Name && wanted(p.target) == wanted(m) && maps.Equal(p.target.Config, m.Config)
 }
 
@@ -74,7 +74,7 @@ func (p *prober) probeCopy(ctx context.Context, before *probe) *probe {
 // serveProbes makes a worker answer a prober. The connection ends with the link.
 func serveProbes(l *remote.Link) {
 	var db atomic.Pointer[contract.Database]
-	orderLogin.Handle(l, func(ctx context.Context, target pipeline.Member) (unreached []string, _ error) {
+	orderLogin.Handle(l, func(ctx context.Context, target stored.Member) (unreached []string, _ error) {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		e := &end{Member: target}

@@ -10,8 +10,10 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
-	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/live"
+	"github.com/millrace/millrace/internal/pipeline/status"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
@@ -27,7 +29,7 @@ const (
 )
 
 // tables returns the progress of a pipeline's copies.
-func (c *Cluster) tables(p *pipeline.Pipeline) map[tableID]api.TableProgress {
+func (c *Cluster) tables(p *stored.Pipeline) map[tableID]api.TableProgress {
 	all := map[tableID]api.TableProgress{}
 	for _, sink := range p.With(api.RoleTarget) {
 		for _, task := range c.tasks(sink.Name) {
@@ -78,11 +80,11 @@ func (c *Cluster) synced(id tableID) (marker control.Marker, table api.TableProg
 			}
 		}
 	}
-	return pipeline.MarkerOf(p.Tasks, id.source), table
+	return status.MarkerOf(p.Tasks, id.source), table
 }
 
 // copyOf returns the controller's name of a copy.
-func copyOf(p *pipeline.Pipeline, id tableID) control.ID {
+func copyOf(p *stored.Pipeline, id tableID) control.ID {
 	name := control.ID{Table: id.table}
 	for _, m := range p.Members {
 		switch m.Name {
@@ -112,7 +114,7 @@ func (s *session) isStalled(id tableID) bool {
 }
 
 // trouble says why a connector moves no records, or returns nil. With final, only a user can change that.
-func (c *Cluster) trouble(m pipeline.Member) (final bool, err error) {
+func (c *Cluster) trouble(m stored.Member) (final bool, err error) {
 	p, err := c.progressOf(m.Name, "")
 	switch {
 	case err != nil:
@@ -130,12 +132,12 @@ func (c *Cluster) trouble(m pipeline.Member) (final bool, err error) {
 }
 
 // path returns the connectors that a source's records pass on their way to a sink.
-func (s *session) path(id tableID) []pipeline.Member {
+func (s *session) path(id tableID) []stored.Member {
 	return s.pipeline.Path(s.ends[id.source].Part, s.ends[id.sink].Part)
 }
 
 // wanted reports whether a connector should run. Its status follows a pause or a resume only after a moment.
-func wanted(m pipeline.Member) bool { return m.State == commandv1.TargetState_TARGET_STATE_RUNNING }
+func wanted(m stored.Member) bool { return m.State == commandv1.TargetState_TARGET_STATE_RUNNING }
 
 // halted says why a sink gets no records of a source until a user acts, or returns nil.
 func (s *session) halted(c *Cluster, id tableID) error {
@@ -184,13 +186,13 @@ func (s *session) mark(id tableID) func(context.Context) (bool, error) {
 		}
 		stream := control.Stream{Marker: marker, Tables: map[string]control.TableFacts{}}
 		if table.State == api.TableCatchingUp || !s.isStalled(id) {
-			stream.Tables[id.table] = control.TableFacts{State: pipeline.StateOf(table)}
+			stream.Tables[id.table] = control.TableFacts{State: status.StateOf(table)}
 		}
 		if barrier.Check([]control.Stream{stream}, nil).Passed() {
 			return true, nil
 		}
 		if time.Since(sent) > signalEvery {
-			if trouble = s.cluster.Signal(ctx, id.source, pipeline.TokenSignal(barrier.Token)); trouble == nil {
+			if trouble = s.cluster.Signal(ctx, id.source, live.TokenSignal(barrier.Token)); trouble == nil {
 				sent = time.Now()
 			}
 		}

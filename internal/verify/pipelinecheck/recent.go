@@ -10,9 +10,9 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
-	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify"
 )
 
@@ -36,7 +36,7 @@ const (
 // keyRound checks the recently changed keys of one source in all its targets.
 type keyRound struct {
 	run    *jobRun
-	source pipeline.Member
+	source stored.Member
 	tasks  map[tableID]control.Task
 	reader recentReader
 	// keysMax is that of control.Batch.
@@ -48,9 +48,9 @@ type keyRound struct {
 }
 
 // withEndsOf returns a pipeline without the sources and targets that no task needs.
-func withEndsOf(p *pipeline.Pipeline, tasks []control.Task) *pipeline.Pipeline {
+func withEndsOf(p *stored.Pipeline, tasks []control.Task) *stored.Pipeline {
 	narrow := *p
-	narrow.Members = slices.DeleteFunc(slices.Clone(p.Members), func(m pipeline.Member) bool {
+	narrow.Members = slices.DeleteFunc(slices.Clone(p.Members), func(m stored.Member) bool {
 		return m.Role != api.RoleStep && !slices.ContainsFunc(tasks, func(t control.Task) bool {
 			return m.Part == t.ID.Source || m.Part == t.ID.Target
 		})
@@ -147,7 +147,7 @@ func whyUncheckable(p *pair) string {
 
 // readAndCheck checks the copies whose targets have all changes up to the topic's present end. In
 // the others, a row whose insert and delete are both on their way would look right.
-func (k *keyRound) readAndCheck(ctx context.Context, chosen []*pair, targets []pipeline.Member) error {
+func (k *keyRound) readAndCheck(ctx context.Context, chosen []*pair, targets []stored.Member) error {
 	if len(chosen) == 0 {
 		return nil
 	}
@@ -179,7 +179,7 @@ func (k *keyRound) readAndCheck(ctx context.Context, chosen []*pair, targets []p
 }
 
 // readKeys reads the source's topic within its bounds, and advances its cursor.
-func (k *keyRound) readKeys(ctx context.Context, chosen []*pair, targets []pipeline.Member, first, end int64) error {
+func (k *keyRound) readKeys(ctx context.Context, chosen []*pair, targets []stored.Member, first, end int64) error {
 	r, id := k.run, cursorID(k.source.Name)
 	position := cmp.Or(r.service.entry(id).Cursor, &cursor{})
 	k.reader = recentReader{

@@ -10,7 +10,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/cutover"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/planning"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify"
 )
 
@@ -34,7 +37,7 @@ WHERE privilege_type='TRIGGER' AND CAST(REPLACE(grantee, '''', '') AS BINARY)=CA
 
 // planReverse checks the pipeline back to the source, and changes nothing. It returns nil unless
 // the user has asked for one.
-func (r *checkRun) planReverse(ctx context.Context, pairs []*pair) (back *pipeline.Reversal, err error) {
+func (r *checkRun) planReverse(ctx context.Context, pairs []*pair) (back *cutover.Reversal, err error) {
 	if !r.in.Reverse || len(pairs) == 0 {
 		return nil, nil
 	}
@@ -72,8 +75,8 @@ func (r *checkRun) planReverse(ctx context.Context, pairs []*pair) (back *pipeli
 }
 
 // listCopies sorts the tables of the pairs' target into copies and others.
-func listCopies(ctx context.Context, pairs []*pair) (pipeline.Copies, error) {
-	copies := pipeline.Copies{Target: pairs[0].sink.Part, Originals: map[pipeline.TableName]pipeline.TableName{}}
+func listCopies(ctx context.Context, pairs []*pair) (planning.Copies, error) {
+	copies := planning.Copies{Target: pairs[0].sink.Part, Originals: map[definition.TableName]definition.TableName{}}
 	query, home := mysqlTables, ""
 	if pairs[0].Copy.Postgres {
 		query = pgTables
@@ -84,15 +87,15 @@ func listCopies(ctx context.Context, pairs []*pair) (pipeline.Copies, error) {
 	}
 	defer rows.Close()
 	for rows.Next() {
-		var t pipeline.TableName
+		var t definition.TableName
 		if err := rows.Scan(&home, &t.Schema, &t.Name); err != nil {
 			return copies, err
 		}
 		copies.Existing = append(copies.Existing, t)
 	}
 	for _, p := range pairs {
-		name := pipeline.TableName{Schema: cmp.Or(p.Copy.Schema, home), Name: p.Copy.Table}
-		copies.Originals[name] = pipeline.TableName{Schema: p.Source.Schema, Name: p.Source.Table}
+		name := definition.TableName{Schema: cmp.Or(p.Copy.Schema, home), Name: p.Copy.Table}
+		copies.Originals[name] = definition.TableName{Schema: p.Source.Schema, Name: p.Source.Table}
 	}
 	return copies, rows.Err()
 }
@@ -123,7 +126,7 @@ func checkNoHeirs(ctx context.Context, pairs []*pair) error {
 
 // startReverse returns when the pipeline back to the source has its position in the target's log,
 // and so will get all writes of the application.
-func (r *checkRun) startReverse(ctx context.Context, back *pipeline.Reversal) error {
+func (r *checkRun) startReverse(ctx context.Context, back *cutover.Reversal) error {
 	r.announce("starting the pipeline back to the source")
 	p, err := back.Start(ctx)
 	if err != nil {
@@ -141,7 +144,7 @@ func (r *checkRun) startReverse(ctx context.Context, back *pipeline.Reversal) er
 }
 
 // awaitStream waits until a new pipeline with one source and one target streams all its tables.
-func (c *Cluster) awaitStream(ctx context.Context, p *pipeline.Pipeline) error {
+func (c *Cluster) awaitStream(ctx context.Context, p *stored.Pipeline) error {
 	source, sink := p.With(api.RoleSource)[0], p.With(api.RoleTarget)[0]
 	s := &session{cluster: c, pipeline: p, ends: map[string]*end{source.Name: {Member: source}, sink.Name: {Member: sink}}}
 	began := time.Now()

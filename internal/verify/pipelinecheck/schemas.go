@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/idle"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
@@ -74,7 +74,7 @@ func (w upkeep) followSchemas(ctx context.Context) {
 
 // activity returns a text that changes with the catalogs of a pipeline's sources, and with the writes
 // of its sinks. It is empty while a table loads or is held, and if a source does not report.
-func (c *Cluster) activity(p *pipeline.Pipeline) string {
+func (c *Cluster) activity(p *stored.Pipeline) string {
 	var catalogs []string
 	for _, source := range p.With(api.RoleSource) {
 		tasks := c.tasks(source.Name)

@@ -13,8 +13,10 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/cutover"
 	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/pipeline/planning"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/supervisor"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	"github.com/millrace/millrace/internal/verify/derive"
@@ -31,9 +33,9 @@ type Cluster struct {
 	// Node is the ID of this node.
 	Node        string
 	Workers     *remote.Dispatcher
-	Pipelines   func() []*pipeline.Pipeline
+	Pipelines   func() []*stored.Pipeline
 	Pause       func(ctx context.Context, pipeline string) error
-	MarkCutover func(ctx context.Context, p *pipeline.Pipeline) error
+	MarkCutover func(ctx context.Context, p *stored.Pipeline) error
 	Progress    func(connector string) (*api.Progress, error)
 	Signal      func(ctx context.Context, connector string, s api.Signal) error
 	// Store passes a result to later leaders without waiting. nil deletes the key.
@@ -47,13 +49,13 @@ type Cluster struct {
 	OffsetsTopic string
 	// AskSink returns when a pipeline's sink has carried out a request.
 	AskSink func(ctx context.Context, sink string, request guard.Request) error
-	Draft   func(ctx context.Context, name string, spec *api.PipelineSpec) (*pipeline.Pipeline, error)
+	Draft   func(ctx context.Context, name string, spec *api.PipelineSpec) (*stored.Pipeline, error)
 	Kafka   func() kafka.Config
 	// StopConnector returns when no task of the connector runs.
 	StopConnector func(ctx context.Context, connector string) error
 	SetState      func(ctx context.Context, connector string, state commandv1.TargetState) error
-	PlanReverse   func(ctx context.Context, p *pipeline.Pipeline, copies pipeline.Copies) (*pipeline.Reversal, error)
-	Pipeline      func(name string) (*pipeline.Pipeline, error)
+	PlanReverse   func(ctx context.Context, p *stored.Pipeline, copies planning.Copies) (*cutover.Reversal, error)
+	Pipeline      func(name string) (*stored.Pipeline, error)
 	Supervisor    func(ctx context.Context, pipeline string) (*supervisor.Supervisor, error)
 	NewToken      func(passed int64) int64
 	Findings      func(sink string) []health.Problem

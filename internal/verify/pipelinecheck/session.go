@@ -12,7 +12,8 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/tabular"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/status"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/supervisor"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/derive"
@@ -30,7 +31,7 @@ type session struct {
 	cluster *Cluster
 	// recent is the cluster as of the last second.
 	recent   *Cluster
-	pipeline *pipeline.Pipeline
+	pipeline *stored.Pipeline
 	// supervisor may be nil. A worker has a controller instead.
 	supervisor *supervisor.Supervisor
 	ends       map[string]*end
@@ -66,7 +67,7 @@ type session struct {
 
 // end is a source or a target.
 type end struct {
-	pipeline.Member
+	stored.Member
 	// End is nil if the config cannot be used.
 	*pairing.End
 	// err says why the end cannot be read.
@@ -93,7 +94,7 @@ type pair struct {
 	probed  *probe
 }
 
-func (c *Cluster) open(ctx context.Context, p *pipeline.Pipeline) *session {
+func (c *Cluster) open(ctx context.Context, p *stored.Pipeline) *session {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
 	s := &session{cluster: c, recent: c.cached(), pipeline: p, ends: map[string]*end{}, except: p.Verify().Except}
@@ -140,7 +141,7 @@ func (s *session) explain(err error) string {
 	}
 	for _, e := range s.ends {
 		if errors.Is(err, e.err) {
-			text = s.pipeline.Reword(e.Member, text)
+			text = status.Reword(s.pipeline, e.Member, text)
 		}
 	}
 	return text
@@ -209,7 +210,7 @@ func (s *session) surveyWithHelpers(ctx context.Context) (list []*pair) {
 func (s *session) withoutHelpers(pairs []*pair) []*pair {
 	helpers := map[string][]string{}
 	for _, m := range s.pipeline.With(api.RoleSource) {
-		helpers[m.Name] = pipeline.HelperTables(s.cluster.tasks(m.Name))
+		helpers[m.Name] = status.HelperTables(s.cluster.tasks(m.Name))
 	}
 	return where(pairs, func(p *pair) bool { return !slices.Contains(helpers[p.id.source], p.id.table) })
 }

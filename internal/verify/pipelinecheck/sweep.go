@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/network/backoff"
-	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/lockstep"
 )
 
@@ -20,7 +20,7 @@ const (
 
 // sweep connects a routine job with the leader, which allows each read. It is safe for concurrent use.
 type sweep struct {
-	pipeline *pipeline.Pipeline
+	pipeline *stored.Pipeline
 	pace     func(control.Reading) control.Grant
 	// identities is that of control.Reading. It is set before the first comparison.
 	identities map[string]string
@@ -39,7 +39,7 @@ func (w *sweep) identify(ctx context.Context, pairs []*pair) {
 	for _, p := range where(pairs, func(p *pair) bool { return p.err == nil }) {
 		rows, ends[p.source], ends[p.sink] = rows+p.rows(), true, true
 	}
-	if rows <= pipeline.DefaultRowsPerSecond {
+	if rows <= stored.DefaultRowsPerSecond {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)

@@ -13,12 +13,12 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
 // Leader has the leader's facts.
 type Leader interface {
-	Routes(name string) (*pipeline.Pipeline, []pipeline.TargetRoute, error)
+	Routes(name string) (*stored.Pipeline, []stored.TargetRoute, error)
 	Status(name string) (*api.PipelineStatus, error)
 	// Deliveries returns those of the workers that answer, also with an error.
 	Deliveries(ctx context.Context, connector string) ([]api.Delivery, error)
@@ -34,7 +34,7 @@ type Request struct {
 // Order is a request with the leader's facts.
 type Order struct {
 	Request
-	Routes []pipeline.TargetRoute
+	Routes []stored.TargetRoute
 	Status *api.PipelineStatus
 	// Deliveries are by connector. Notes names the targets whose deliveries are missing.
 	Deliveries map[string][]api.Delivery
@@ -42,7 +42,7 @@ type Order struct {
 }
 
 // NewOrder completes a request, and returns its pipeline.
-func NewOrder(ctx context.Context, in Request, leader Leader) (*pipeline.Pipeline, Order, error) {
+func NewOrder(ctx context.Context, in Request, leader Leader) (*stored.Pipeline, Order, error) {
 	o := Order{Request: in, Deliveries: map[string][]api.Delivery{}}
 	if in.Table == "" || in.Key == "" {
 		return nil, o, fault.New(fault.Invalid, "A trace needs a table and the key of a row")
@@ -51,7 +51,7 @@ func NewOrder(ctx context.Context, in Request, leader Leader) (*pipeline.Pipelin
 	if err != nil {
 		return nil, o, err
 	}
-	o.Routes = slices.DeleteFunc(routes, func(r pipeline.TargetRoute) bool {
+	o.Routes = slices.DeleteFunc(routes, func(r stored.TargetRoute) bool {
 		return in.Source != "" && r.Source != in.Source
 	})
 	if len(o.Routes) == 0 {
@@ -95,7 +95,7 @@ func ListDeliveries(ctx context.Context, leader Leader, name, target string) (*a
 	return out, nil
 }
 
-func deliveriesOf(ctx context.Context, leader Leader, routes []pipeline.TargetRoute, status *api.PipelineStatus,
+func deliveriesOf(ctx context.Context, leader Leader, routes []stored.TargetRoute, status *api.PipelineStatus,
 	target string,
 ) api.TargetDeliveries {
 	out := api.TargetDeliveries{Target: target, Deliveries: []api.Delivery{}, Trouble: troubleOf(status, target)}

@@ -15,7 +15,8 @@ import (
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/trace"
 	"github.com/millrace/millrace/internal/verify/pairing"
 )
@@ -24,14 +25,14 @@ import (
 type reader struct {
 	trace.Target
 	row   *row
-	route pipeline.TargetRoute
+	route stored.TargetRoute
 	// note is the sink's note of the table.
 	note parked.SinkTable
 }
 
 // readProgress reads the facts of a target. A sink stores a hold before its offset, so the offset is
 // read first.
-func (r *row) readProgress(ctx context.Context, route pipeline.TargetRoute) (*reader, error) {
+func (r *row) readProgress(ctx context.Context, route stored.TargetRoute) (*reader, error) {
 	rd := &reader{row: r, route: route, Target: trace.Target{
 		Name: route.Target, Origins: route.Origins, EditedMS: route.EditedMS,
 		Excludes: !r.Pipeline.Gets(r.Pipeline.End(route.Target), r.Table),
@@ -40,7 +41,7 @@ func (r *row) readProgress(ctx context.Context, route pipeline.TargetRoute) (*re
 		return rd, nil
 	}
 	rd.readStatus()
-	var steps []pipeline.Step
+	var steps []definition.Step
 	for i, hop := range route.Hops[1:] {
 		stage, err := rd.readStage(ctx, hop, route.Hops[i].Topic())
 		if err != nil {
@@ -74,7 +75,7 @@ func (rd *reader) readStatus() {
 	}
 }
 
-func (rd *reader) readStage(ctx context.Context, hop pipeline.Hop, topic string) (trace.Stage, error) {
+func (rd *reader) readStage(ctx context.Context, hop stored.Hop, topic string) (trace.Stage, error) {
 	r := rd.row
 	s := trace.Stage{
 		Name: "the target", IsPaused: hop.IsPaused, Trouble: troubleOf(r.order.Status, hop.Part), Doubt: doubtOf(hop),
@@ -104,7 +105,7 @@ func (rd *reader) readStage(ctx context.Context, hop pipeline.Hop, topic string)
 }
 
 // doubtOf says why a connector may have left out a change that it has passed, or returns "".
-func doubtOf(hop pipeline.Hop) string {
+func doubtOf(hop stored.Hop) string {
 	if strings.EqualFold(hop.Config["errors.tolerance"], "all") {
 		return "errors.tolerance lets it drop a failed one"
 	}
@@ -117,7 +118,7 @@ func doubtOf(hop pipeline.Hop) string {
 }
 
 // readNotes adds a sink's hold and parked keys.
-func (rd *reader) readNotes(s *trace.Stage, hop pipeline.Hop, topic string, notes map[string]json.RawMessage) {
+func (rd *reader) readNotes(s *trace.Stage, hop stored.Hop, topic string, notes map[string]json.RawMessage) {
 	r := rd.row
 	rd.note = parked.ReadSinkTable(notes, topic, r.Table)
 	s.IsTablePaused = rd.Origins == nil && slices.Contains(r.Pipeline.Spec.Paused, r.Table)
@@ -148,7 +149,7 @@ func (rd *reader) readNotes(s *trace.Stage, hop pipeline.Hop, topic string, note
 }
 
 // readQueues returns the queues of a source's or step's failed and slow changes that may have the row.
-func (r *row) readQueues(ctx context.Context, hop pipeline.Hop, withChanges bool) ([]trace.Wait, error) {
+func (r *row) readQueues(ctx context.Context, hop stored.Hop, withChanges bool) ([]trace.Wait, error) {
 	if hop.Config[config.ParkSecret] == "" {
 		return nil, nil
 	}
@@ -192,7 +193,7 @@ func (r *row) readQueues(ctx context.Context, hop pipeline.Hop, withChanges bool
 	})
 }
 
-func describeQueue(hop pipeline.Hop, q *parked.Queue) string {
+func describeQueue(hop stored.Hop, q *parked.Queue) string {
 	step := cmp.Or(strings.Replace(q.Step, "step", "step ", 1), "the function")
 	if q.Step == "" && len(hop.Steps) > 0 { // a connector's only step has no alias
 		step = hop.Steps[0].Label
@@ -223,7 +224,7 @@ func (rd *reader) sightings(ctx context.Context, s *search, at *findings, index 
 	return seen
 }
 
-func (rd *reader) sight(hop pipeline.Hop, c *found) trace.Sighting {
+func (rd *reader) sight(hop stored.Hop, c *found) trace.Sighting {
 	place := trace.Place{Offset: c.Offset, Row: c.index}
 	s := trace.Sighting{Place: place, Key: c.key, Origin: c.Origin, TimeMS: c.AtUnixMS}
 	if hop.Role != api.RoleTarget || c.Origin == tableevent.OriginLog {
@@ -240,10 +241,10 @@ func (rd *reader) sight(hop pipeline.Hop, c *found) trace.Sighting {
 	return s
 }
 
-func (rd *reader) runSteps(ctx context.Context, hop pipeline.Hop, m kafka.Fetched, origin string) trace.Passage {
+func (rd *reader) runSteps(ctx context.Context, hop stored.Hop, m kafka.Fetched, origin string) trace.Passage {
 	r := rd.row
 	if _, isJSON := r.formats(); !isJSON {
-		if at := slices.IndexFunc(hop.Steps, func(s pipeline.Step) bool { return s.Applies(r.Table) }); at >= 0 {
+		if at := slices.IndexFunc(hop.Steps, func(s definition.Step) bool { return s.Applies(r.Table) }); at >= 0 {
 			return trace.Passage{Result: trace.NotRun, Step: hop.Steps[at].Label, Why: "its messages need a schema registry"}
 		}
 	}

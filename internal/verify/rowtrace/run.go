@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/trace"
 	"github.com/millrace/millrace/internal/verify/derive"
 	"github.com/millrace/millrace/internal/verify/pairing"
@@ -28,7 +28,7 @@ const (
 
 // Worker has a worker's access to a pipeline.
 type Worker struct {
-	Pipeline     *pipeline.Pipeline
+	Pipeline     *stored.Pipeline
 	Kafka        kafka.Config
 	OffsetsTopic string
 	// Steps must not be the engine of a preview, which calls any function.
@@ -148,8 +148,8 @@ func (w Worker) candidates(table string, known []string) []string {
 	return slices.Compact(found)
 }
 
-func routesOf(all []pipeline.TargetRoute, source string) []pipeline.TargetRoute {
-	return slices.DeleteFunc(slices.Clone(all), func(r pipeline.TargetRoute) bool { return r.Source != source })
+func routesOf(all []stored.TargetRoute, source string) []stored.TargetRoute {
+	return slices.DeleteFunc(slices.Clone(all), func(r stored.TargetRoute) bool { return r.Source != source })
 }
 
 // row is the trace of one table of one source.
@@ -157,7 +157,7 @@ type row struct {
 	Worker
 	api.TracedRow
 	order  Order
-	routes []pipeline.TargetRoute
+	routes []stored.TargetRoute
 	admin  *kafka.Admin
 	// end and tables are nil if the source cannot be read.
 	end    *pairing.End

@@ -16,8 +16,8 @@ import (
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/remask"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/trace"
 )
 
@@ -58,7 +58,7 @@ func (s *search) topic(ctx context.Context, name string) *findings {
 	if s.done[name] == nil {
 		// Half of the budget remains for the later topics.
 		share := time.Duration(1)
-		if len(s.done) == 0 && slices.ContainsFunc(s.routes, func(r pipeline.TargetRoute) bool { return len(r.Hops) > 2 }) {
+		if len(s.done) == 0 && slices.ContainsFunc(s.routes, func(r stored.TargetRoute) bool { return len(r.Hops) > 2 }) {
 			share = 2
 		}
 		ctx, cancel := context.WithTimeout(ctx, time.Until(s.deadline)/share)

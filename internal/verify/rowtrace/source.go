@@ -15,7 +15,9 @@ import (
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/planning"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/trace"
 	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/internal/verify/derive"
@@ -24,7 +26,7 @@ import (
 func nameOf(t connectors.SurveyedTable) string { return t.Table.Database + "." + t.Table.Name }
 
 // survey returns the names of a database's tables.
-func (r *row) survey(ctx context.Context, source pipeline.Member) (names []string) {
+func (r *row) survey(ctx context.Context, source stored.Member) (names []string) {
 	if source.AsSource().Records {
 		r.note("The source is no database, so the trace cannot look the row up there.")
 		return nil
@@ -91,7 +93,7 @@ func (r *row) readSource(ctx context.Context) (trace.Source, error) {
 	if s.IsPaused || s.Trouble != "" {
 		r.note("The source is paused or has a problem, so Kafka may lack the latest changes.")
 	}
-	if slices.ContainsFunc(hop.Steps, func(s pipeline.Step) bool { return s.Applies(r.Table) }) {
+	if slices.ContainsFunc(hop.Steps, func(s definition.Step) bool { return s.Applies(r.Table) }) {
 		r.note("Steps run inside the source, so Kafka has only the changes that they have passed.")
 	}
 	if r.key != nil {
@@ -105,7 +107,7 @@ func (r *row) readSource(ctx context.Context) (trace.Source, error) {
 
 // lookUp reads the source's row, and runs it through the steps inside the source. It then takes the
 // key as Kafka has it, because a mask or a collation may spell it differently.
-func (r *row) lookUp(ctx context.Context, steps []pipeline.Step) (passage trace.Passage) {
+func (r *row) lookUp(ctx context.Context, steps []definition.Step) (passage trace.Passage) {
 	route := r.Steps.Route(r.end, r.tables, steps)
 	if !r.order.SeesSource && r.hidesKey(ctx, route) {
 		r.note("A mask may hide the key, so only an admin can look the row up at the source. " +
@@ -140,7 +142,7 @@ func (r *row) lookUp(ctx context.Context, steps []pipeline.Step) (passage trace.
 // hidesKey reports whether Kafka may lack the key's values. A lookup would then confirm a hidden value.
 func (r *row) hidesKey(ctx context.Context, route *derive.Route) bool {
 	table, columns, _ := r.keyColumns()
-	protected := pipeline.ProtectedColumns(r.Pipeline.Spec, r.Table)
+	protected := planning.ProtectedColumns(r.Pipeline.Spec, r.Table)
 	isHidden := func(c record.Column) bool {
 		return !r.end.Captures(table, c.Name) ||
 			slices.ContainsFunc(protected, func(w contracts.Watch) bool { return strings.EqualFold(w.Column, c.Name) })

@@ -1,0 +1,40 @@
+package live
+
+import (
+	"testing"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/pipeline/stored"
+)
+
+func TestEditsThatHideSavedValues(t *testing.T) {
+	t.Parallel()
+	approving := func(columns ...string) api.PipelineSpec {
+		return api.PipelineSpec{Approved: map[string][]string{"shop.orders": columns}}
+	}
+	masking := func(table string) api.PipelineSpec {
+		return api.PipelineSpec{Steps: []api.PipelineStep{{Mapping: `row.change("email", "")`, Tables: []string{table}}}}
+	}
+	for _, c := range []struct {
+		name          string
+		before, after api.PipelineSpec
+		columns       string
+		want          bool
+	}{
+		{name: "first list with all columns", after: approving("id", "email"), columns: "id,email"},
+		{name: "first list without a column", after: approving("id"), columns: "id,email", want: true},
+		{name: "first list for unknown columns", after: approving("id", "email"), want: true},
+		{name: "longer list", before: approving("id"), after: approving("id", "email"), columns: "id"},
+		{name: "shorter list", before: approving("id", "email"), after: approving("id"), columns: "id,email", want: true},
+		{name: "new mask", after: masking("orders"), columns: "id,email", want: true},
+		{name: "same mask", before: masking("orders"), after: masking("orders"), columns: "id,email"},
+		{name: "mask of another table", after: masking("users"), columns: "id,email"},
+	} {
+		before, after := &stored.Pipeline{Spec: c.before}, &stored.Pipeline{Spec: c.after}
+		saved := guard.SavedTable{Table: "shop.orders", Columns: c.columns}
+		if got := HidesMore(before.MasksOf("target"), after.MasksOf("target"), saved); got != c.want {
+			t.Errorf("%s: hidesMore is %t, want %t", c.name, got, c.want)
+		}
+	}
+}

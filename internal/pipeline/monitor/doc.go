@@ -1,0 +1,2 @@
+// Package monitor serves the status and the metrics of pipelines.
+package monitor

@@ -1,0 +1,3 @@
+// Package operations serves the requests about a pipeline's tables and rows: add, pause, reload, confirm,
+// retry, skip and undo.
+package operations

@@ -1,0 +1,156 @@
+package planning
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/pipeline/revision"
+	"github.com/millrace/millrace/internal/pipeline/stored"
+	"github.com/millrace/millrace/internal/verify/contract"
+)
+
+// releaseTime bounds the wait for a target that is down when its pipeline is deleted.
+const releaseTime = 10 * time.Second
+
+// ReleaseTables tells the targets that a pipeline was deleted. It must run before cleanTargets.
+func ReleaseTables(ctx context.Context, p *stored.Pipeline) (left []api.Leftover) {
+	for _, m := range p.With(api.RoleTarget) {
+		if m.AsTarget().Events || m.AsTarget().Log {
+			continue
+		}
+		if err := releaseTables(ctx, m, p.CutOver); err != nil {
+			left = append(left, api.Leftover{
+				Message: fmt.Sprintf("The target %q still records the pipeline as the owner of its tables: %v", m.Part, err),
+				Fix:     "A pipeline with another name needs the take_over that its plan names.",
+			})
+		}
+	}
+	return left
+}
+
+func releaseTables(ctx context.Context, m stored.Member, cutOver bool) error {
+	ctx, cancel := context.WithTimeout(ctx, releaseTime)
+	defer cancel()
+	if cutOver { // it may have failed, or an earlier release has made it
+		if err := m.RecordCutover(ctx, guard.HandedOver); err != nil {
+			return err
+		}
+	}
+	return stored.CallAs(m, func(sink contract.TableReleaser, c definition.Settings) error {
+		return sink.ReleaseTables(ctx, c)
+	})
+}
+
+// ownedTables are the planned tables that a target refuses for one reason.
+type ownedTables struct {
+	part, severity string
+	finding        connectors.Finding
+	names          []string
+}
+
+// noteOwned takes the findings of owners from those of a copy, and returns the rest. A refusal is
+// only a warning if the change leaves the copy alone.
+func (p *planRun) noteOwned(m stored.Member, c api.PlannedCopy, all []connectors.Finding) (rest []connectors.Finding) {
+	severity := api.SeverityWarning
+	if c.Load || p.Old.Member(m.Name).Name == "" {
+		severity = api.SeverityError
+	}
+	for _, f := range all {
+		if f.Code != connectors.CodeTableOwned {
+			rest = append(rest, f)
+			continue
+		}
+		at := slices.IndexFunc(p.owned, func(o ownedTables) bool {
+			return o.part == m.Part && o.severity == severity && o.finding == f
+		})
+		if at < 0 {
+			at, p.owned = len(p.owned), append(p.owned, ownedTables{part: m.Part, severity: severity, finding: f})
+		}
+		p.owned[at].names = append(p.owned[at].names, c.Name)
+	}
+	return rest
+}
+
+func (p *planRun) addOwned() {
+	for _, o := range p.owned {
+		o.finding.Message += ": " + definition.Enumerate(o.names) + "."
+		p.add(o.severity, o.part, o.finding)
+	}
+}
+
+// recordDecides reports whether the target's record settles a table's collision with another
+// pipeline: the table exists, and this pipeline takes tables over, or has the table already.
+func (p *planRun) recordDecides(t definition.Target, table api.PlannedTable) bool {
+	return slices.ContainsFunc(table.Copies, func(c api.PlannedCopy) bool {
+		continues := !c.Load && !c.Repair
+		return c.Target == t.Name && c.Exists && (len(t.TakeOver) > 0 || continues)
+	})
+}
+
+// PrepareReverse is prepare for a pipeline back. The user's --reverse is the take-over of the
+// originals that an earlier cut-over has handed to the application.
+func (s *Planner) PrepareReverse(ctx context.Context, spec api.PipelineSpec, copies Copies) (*revision.Change, error) {
+	c, err := s.reviser.Prepare(ctx, spec)
+	if err != nil {
+		return nil, err
+	}
+	var originals []contract.CopiedTable
+	for _, t := range copies.Originals {
+		originals = append(originals, contract.CopiedTable{Schema: t.Schema, Name: t.Name})
+	}
+	// After an error, the plan names the missing grants.
+	_ = stored.CallAs(c.Next.With(api.RoleTarget)[0],
+		func(sink contract.CutoverRecorder, config definition.Settings) (err error) {
+			spec.Targets[0].TakeOver, err = sink.CutoverTokens(ctx, config, originals)
+			return err
+		})
+	return s.reviser.Prepare(ctx, spec)
+}
+
+// Copies describes the tables of a SQL target.
+type Copies struct {
+	// Target is the name in the spec.
+	Target string
+	// Originals has the source's table of each copy. Existing has all tables of the target.
+	Originals map[definition.TableName]definition.TableName
+	Existing  []definition.TableName
+	// SameEngine means that the pipeline back can follow migrations.
+	SameEngine bool
+}
+
+// surveyRefused adds the tables of a source that has failed its check. The plan of a pipeline back
+// then names the missing grants of both ends at once.
+func (p *planRun) surveyRefused(ctx context.Context, m stored.Member) {
+	known := len(p.out.Problems)
+	// The check has reported the errors and findings of the server.
+	_ = m.Call(func(plugin *connectors.Plugin, resolved definition.Settings) error {
+		return p.survey(ctx, m, plugin, resolved)
+	})
+	ofTables := slices.DeleteFunc(p.out.Problems[known:], func(x api.PipelineProblem) bool { return x.Table == "" })
+	p.out.Problems = p.out.Problems[:known+len(ofTables)]
+}
+
+// unalias gives a target the hosts of the first of the plan's own targets that is in the same database.
+// members has the target's connectors.
+func (p *planRun) unalias(ctx context.Context, t definition.Target, members []stored.Member) definition.Target {
+	for _, own := range p.Targets {
+		if own.Location == t.Location {
+			break
+		}
+		isAlike := own.Endpoint == t.Endpoint && own.Path == t.Path && !t.Endpoint.Target.Events
+		if isAlike && !p.Down[own.Name] &&
+			revision.SiteOf(own.Location, p.Next.Members, own.Name).IsAliasOf(ctx,
+				revision.SiteOf(t.Location, members, t.Name)) {
+			t.Location = t.On(own.Location)
+			t.Tunnel = own.Tunnel
+			break
+		}
+	}
+	return t
+}

@@ -1,0 +1,71 @@
+package planning
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/padding"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/expansion"
+)
+
+// isPadded reports whether the source pads a column's values, and the target's type compares that.
+func (c copiedColumn) isPadded() bool {
+	has := padding.Has(c.Column) || c.Items != nil && padding.Has(c.Items)
+	return has && c.source.AsSource().PadsChar && !padding.Has(&record.Column{Type: c.targetType()})
+}
+
+// noteLastingPadding names the padding that config.TrimChar does not remove.
+func (p *planRun) noteLastingPadding(t definition.Target, columns []copiedColumn) {
+	var undeclared, stepped []string
+	for _, c := range columns {
+		reads := func(s definition.Step) bool {
+			return s.Applies(c.table.Database+"."+c.table.Name) && (s.Mapping == "" || strings.Contains(s.Mapping, c.Name))
+		}
+		switch {
+		case !c.isPadded():
+		case !c.source.DeclaresPadding(c.Column):
+			undeclared = append(undeclared, c.fullName())
+		case p.Next.End(t.Name).TrimsChar() && slices.ContainsFunc(p.Next.Route(c.source.Part, t.Name), reads):
+			stepped = append(stepped, c.fullName())
+		}
+	}
+	p.noteAnswers(t, "Arrays of domains, and formats other than canal-json, keep the padding of char(n) in", undeclared,
+		"Compare rtrim(value).")
+	p.noteAnswers(t, "Steps get char(n) with its padding, which stays in new or renamed columns made of", stepped,
+		"Trim such a value in the step, as in row.name.trim().")
+}
+
+// checkPadding names the columns that keep their padding, and refuses a mix of both forms.
+func (p *planRun) checkPadding(t definition.Target, columns []copiedColumn) {
+	var padded, lasting []string
+	for _, c := range columns {
+		if !c.isPadded() || !c.source.DeclaresPadding(c.Column) {
+			continue
+		}
+		padded = append(padded, c.fullName())
+		if c.copy.Exists && (t.Shape != definition.ShapeMirror || c.copy.Repair) {
+			lasting = append(lasting, c.copy.Name)
+		}
+	}
+	sink, old := p.Next.End(t.Name), p.Old.End(t.Name)
+	changes, isChosen := sink.TrimsChar() != old.TrimsChar(), t.Config[config.TrimChar] != ""
+	refuse := func(message, fix string) {
+		p.add(api.SeverityError, t.Name, connectors.Finding{Code: connectors.CodeAnswersDiffer, Message: message, Fix: fix})
+	}
+	mix := "These tables keep their rows, and could get char(n) both with and without padding: " + definition.Enumerate(lasting) + "."
+	switch {
+	case changes && sink.TrimsChar() && !p.Padding.AllNodesTrim():
+		refuse("A node runs an earlier release, which ignores "+config.TrimChar+".", "Upgrade all nodes first.")
+	case changes && len(lasting) > 0 && old.Name != "":
+		refuse(mix, "Leave "+config.TrimChar+" as it was, or choose another database or schema.")
+	case changes && len(lasting) > 0 && !isChosen:
+		refuse(mix, "Set "+expansion.SetTrimChar+` if their values have no trailing blanks, and otherwise "false".`)
+	case len(padded) > 0 && !sink.TrimsChar() && !isChosen:
+		p.add(api.SeverityNote, t.Name, expansion.PaddingFinding(t, padded, old.Name != ""))
+	}
+}

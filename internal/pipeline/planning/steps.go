@@ -1,0 +1,324 @@
+package planning
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/transform/mapping"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/revision"
+	"github.com/millrace/millrace/internal/pipeline/stored"
+)
+
+// missingColumn begins the cause of a failure. The name of the column follows.
+const missingColumn = "there is no column "
+
+// checkSteps runs an invented row of each table through the steps. The compiler does not know the
+// columns, so it accepts a mapping such as row.email, which would fail at the first row.
+func (p *planRun) checkSteps(ctx context.Context) {
+	rows := make([][]mapping.Column, len(p.surveyed)) // nil once the columns are unknown
+	for i, t := range p.surveyed {
+		if !t.Unsampled {
+			rows[i] = sampleRow(t.Table)
+		}
+	}
+	p.checkSourceLists(ctx, rows)
+	p.trySteps(ctx, definition.StepsOf(definition.AnySource, "", p.Spec.Steps), rows)
+	for _, t := range p.Targets {
+		own := slices.Clone(rows)
+		p.trySteps(ctx, definition.StepsOf(definition.AnySource, t.Name, t.Steps), own)
+		p.checkMaskedCopies(t, own)
+		p.checkTargetLists(t, own)
+		p.checkCondition(t, own)
+		p.checkTemplates(t, own)
+		p.checkWholeChanges(t)
+		p.checkOrderColumns(t.Name, t.OrderBy, p.tablesFor(t), own)
+	}
+}
+
+// trySteps replaces the rows by the results of steps.
+func (p *planRun) trySteps(ctx context.Context, steps []definition.Step, rows [][]mapping.Column) {
+	for _, step := range steps {
+		if step.OrderBy != nil {
+			p.checkOrderColumns(step.Label, step.OrderBy, p.tablesThrough(step), rows)
+		}
+		p.checkMappingInput(step)
+		p.checkStepLists(step, rows)
+		var problems []string
+		m, err := mapping.Compile(step.Mapping, definition.SampleCostMax)
+		if err == nil && m.OnRows() {
+			typePlanner{p, rows}.checkMapping(step)
+		}
+		switch {
+		case step.Keys[definition.KeyJoinTable] != "" || step.Keys[definition.KeySumTable] != "":
+			problems = p.tryOperator(step, rows)
+		case err == nil && m.OnRows() && step.Keys[definition.KeyMapping+".deletes"] == "":
+			problems = p.tryMapping(ctx, step, m, rows)
+		default:
+			p.checkMappingNames(step, rows, nil)
+			for i, t := range p.out.Tables {
+				if step.Applies(t.Table) {
+					rows[i] = nil
+				}
+			}
+		}
+		fix := "Correct the step or its tables. The case of names matters."
+		if len(p.Next.RecordSources()) > 0 {
+			fix += " If only some records have a field, declare it under the source's columns."
+		}
+		for _, message := range problems {
+			p.add(p.stepSeverity(), step.Label, connectors.Finding{Code: connectors.CodeStepFails, Message: message, Fix: fix})
+		}
+	}
+}
+
+// tryMapping replaces the rows by a step's results, and returns the step's problems.
+func (p *planRun) tryMapping(ctx context.Context, step definition.Step, m *mapping.Mapping, rows [][]mapping.Column,
+) (problems []string) {
+	var checked []string // by maskFailure
+	if len(step.Tables) > 0 {
+		checked = slices.DeleteFunc(slices.Clone(m.Usage().Masked), func(name string) bool {
+			return p.isDroppedColumn(step, name)
+		})
+	}
+	p.checkMappingNames(step, rows, checked)
+	applies, failed := definition.Matcher(step.Tables...), map[string][]string{}
+	for i, t := range p.out.Tables {
+		if len(step.Tables) > 0 && !applies(t.Table) || !p.existsAt(step, i) {
+			continue
+		}
+		if rows[i] == nil {
+			continue
+		}
+		table := p.surveyed[i].Table
+		action, row, err := m.ApplyRow(ctx, &mapping.Change{Op: "insert", Table: table.Name, Row: rows[i]})
+		cause := certainFailure(err)
+		if action == mapping.Replace {
+			cause = maskFailure(checked, m, table, rows[i], row)
+		}
+		column, isMissing := strings.CutPrefix(cause, missingColumn)
+		if isMissing && slices.Contains(m.Usage().Overwritten, column) && p.isDroppedColumn(step, column) {
+			cause = "" // checkMappingNames warns of it
+		}
+		if cause != "" {
+			cause += "."
+			if isMissing {
+				existing, _ := p.columnsIn(rows, []int{i})
+				cause += suggestName(column, existing)
+			}
+			failed[cause] = append(failed[cause], t.Table)
+		}
+		if action != mapping.Keep && !m.IsFilter() {
+			rows[i] = withValues(row)
+		}
+	}
+	for _, cause := range slices.Sorted(maps.Keys(failed)) {
+		problems = append(problems, fmt.Sprintf("The step fails for %s: %s", definition.Enumerate(failed[cause]), cause))
+	}
+	return problems
+}
+
+func hasColumn(row []mapping.Column, name string) bool {
+	return slices.ContainsFunc(row, func(c mapping.Column) bool { return c.Name == name })
+}
+
+// maskFailure says why a mask would fail or miss its column, or returns "". The table must have the
+// required columns.
+func maskFailure(required []string, m *mapping.Mapping, t *record.Table, before, after []mapping.Column) string {
+	for _, name := range m.Usage().Masked {
+		isKey := slices.ContainsFunc(t.RecordKey(), func(at int) bool { return t.Columns[at].Name == name })
+		kept := slices.ContainsFunc(after, func(c mapping.Column) bool { return c.Name == name && c.Origin != nil })
+		switch {
+		case slices.Contains(required, name) && !hasColumn(before, name):
+			return missingColumn + name
+		case slices.ContainsFunc(before, func(c mapping.Column) bool {
+			return strings.EqualFold(c.Name, name) && !slices.Contains(m.Usage().Masked, c.Name)
+		}):
+			return "a column differs from " + name + " only in case, and would pass unmasked"
+		case isKey && !kept && !m.UsesOp():
+			return "a change of the key column " + name + " needs transform.mapping.deletes=true in the step's config"
+		}
+	}
+	return ""
+}
+
+// checkStepsBehindKafka reports the masks that run outside the source, whose topic then has the values.
+func (p *planRun) checkStepsBehindKafka() {
+	for _, step := range definition.EveryStep(p.Spec) {
+		if step.Config[config.ErrorsTolerance] != "" && !definition.KeepsState(step.Keys) {
+			p.add(api.SeverityWarning, step.Label, connectors.Finding{
+				Code:    connectors.CodeRecordsRejected,
+				Message: "With errors.tolerance, the copies silently lack the rows on which the step fails.",
+				Fix:     "Use on_error: park instead.",
+			})
+		}
+		inside := p.Next.Members[0].Config[definition.TransformsKey+"."+step.Alias+".type"] != "" && step.Owner == ""
+		m, err := mapping.Compile(step.Mapping, definition.SampleCostMax)
+		if inside || step.Function == "" && (err != nil || m.IsFilter()) {
+			continue
+		}
+		severity := api.SeverityWarning
+		if step.Owner != "" { // the other targets get these values anyway
+			severity = api.SeverityNote
+		}
+		p.add(severity, step.Label, connectors.Finding{
+			Code:    connectors.CodeUnmaskedInKafka,
+			Message: "The step runs outside the source, so the rows reach Kafka before it changes them.",
+			Fix: "To keep values out of Kafka, mask them in the pipeline's first steps: before a join, a sum, a second " +
+				"function, and a step with a config.",
+		})
+	}
+}
+
+// noteCreatedTables notes in the plan that functions can create further tables. It lists the
+// tables that earlier comparisons of the pipeline have found.
+func (s *Planner) noteCreatedTables(p *planRun) {
+	steps := definition.EveryStep(p.Spec)
+	at := slices.IndexFunc(steps, func(step definition.Step) bool { return step.Function != "" })
+	if at < 0 {
+		return
+	}
+	var made []string
+	for id, proof := range s.live.Observe(p.Old).Proofs {
+		for _, table := range proof.Created {
+			made = append(made, table+" from "+id.Table)
+		}
+	}
+	message := "A function can make further tables, which the plan cannot list or check in advance."
+	if len(made) == 0 {
+		p.noteRoutine(steps[at].Label, message)
+		return
+	}
+	p.note(steps[at].Label, message+" So far, functions have made "+definition.Enumerate(made)+".")
+}
+
+// checkPastRows warns of targets that keep the values which a new or changed step masks or removes.
+func (p *planRun) checkPastRows() {
+	var before []definition.Target
+	if d, err := definition.Define(p.Old.Spec); err == nil {
+		before = d.Targets
+	}
+	for _, t := range p.Targets {
+		isNew := func(step definition.Step) bool {
+			same := func(old definition.Step) bool { return revision.SameEffect(old, step) }
+			return !slices.ContainsFunc(p.Old.Route("", t.Name), same)
+		}
+		if !slices.ContainsFunc(p.Next.Route("", t.Name), isNew) || t.Endpoint.Target.Events {
+			continue
+		}
+		shape, written := t.Shape, p.hasCopies(t)
+		for _, old := range before {
+			if locate(old, old.Schema+".") == locate(t, t.Schema+".") {
+				if written = true; shape == definition.ShapeMirror {
+					shape = old.Shape // its rows go aside
+				}
+			}
+		}
+		kept, fix := "With the shape "+shape+", it keeps past rows", "another database or schema. Then drop the old copies, "+
+			"and their tables NAME__old_HASH."
+		if t.Endpoint.Target.Log {
+			kept, fix = "It keeps its earlier files", "another path. Then delete the old files."
+		}
+		if written && (shape != definition.ShapeMirror || t.Endpoint.Target.Log) {
+			p.add(api.SeverityWarning, t.Name, connectors.Finding{
+				Code: connectors.CodeRemovedColumnKept,
+				Message: fmt.Sprintf("The new steps cannot remove data from the target %q. %s, with the values that a "+
+					"step now masks or removes.", t.Name, kept),
+				Fix: "If these values must go, give the target " + fix,
+			})
+		}
+	}
+}
+
+// hasCopies reports whether a target already has one of the planned tables.
+func (p *planRun) hasCopies(t definition.Target) bool {
+	return slices.ContainsFunc(p.out.Tables, func(table api.PlannedTable) bool {
+		return slices.ContainsFunc(table.Copies, func(c api.PlannedCopy) bool { return c.Target == t.Name && c.Exists })
+	})
+}
+
+// certainFailure describes a mapping's error, unless invented values may have caused it.
+func certainFailure(err error) string {
+	if missing, ok := errors.AsType[*mapping.MissingColumnError](err); ok {
+		return missingColumn + missing.Column
+	}
+	if errors.Is(err, mapping.ErrNotARow) {
+		return "the mapping returns a single value, but must return a row, true or false"
+	}
+	return ""
+}
+
+func sampleRow(t *record.Table) []mapping.Column {
+	row := make([]mapping.Column, len(t.Columns))
+	for i, c := range t.Columns {
+		switch row[i].Name = c.Name; c.Family {
+		case record.FamilyBoolean, record.FamilyBit, record.FamilyTinyInt:
+			row[i].Value = true
+		case record.FamilySmallInt, record.FamilyMediumInt, record.FamilyInt, record.FamilyBigInt:
+			row[i].Value = int64(1)
+		case record.FamilyDecimal, record.FamilyNumeric, record.FamilyFloat, record.FamilyDouble:
+			row[i].Value = json.Number("1.5")
+		case record.FamilyJSON:
+			row[i].Value = json.RawMessage("{}")
+		default:
+			row[i].Value = "1"
+		}
+		row[i].Origin = row[i].Value
+	}
+	return row
+}
+
+// withValues restores the values of unchanged columns, for which a mapping returns only the origin.
+func withValues(row []mapping.Column) []mapping.Column {
+	for i, c := range row {
+		if c.Origin != nil {
+			row[i].Value = c.Origin
+		}
+	}
+	return row
+}
+
+const kindText, kindNumber = "text", "a number"
+
+// kindOf returns kindText or kindNumber for a column that has passed the steps unchanged, or else "".
+func (p *planRun) kindOf(table int, row []mapping.Column, name string) string {
+	columns := p.surveyed[table].Table.Columns
+	at := slices.IndexFunc(columns, func(c record.Column) bool { return c.Name == name })
+	if at < 0 || !slices.ContainsFunc(row, func(c mapping.Column) bool { return c.Name == name && c.Origin != nil }) {
+		return ""
+	}
+	switch columns[at].Family {
+	case record.FamilyChar, record.FamilyVarchar, record.FamilyText:
+		return kindText
+	case record.FamilySmallInt, record.FamilyMediumInt, record.FamilyInt, record.FamilyBigInt, record.FamilyDecimal,
+		record.FamilyNumeric, record.FamilyFloat, record.FamilyDouble:
+		return kindNumber
+	default:
+		return ""
+	}
+}
+
+// surveySeverity returns the severity of a source's finding. A plan sees only the first records, and
+// not the stored types. So their questions do not block the change of a running source.
+func (p *planRun) surveySeverity(m stored.Member, f connectors.Finding) string {
+	old := p.Old.Member(m.Name)
+	changesTypes := false
+	for key, value := range m.Config {
+		isType := key == config.StepColumns || strings.HasPrefix(key, config.TableColumns)
+		changesTypes = changesTypes || isType && old.Config[key] != value
+	}
+	asks := f.Code == connectors.CodeTypesInferred && old.Name == ""
+	if m.AsSource().Records && (asks || f.Code == connectors.CodeStepFails && changesTypes) {
+		return api.SeverityError
+	}
+	return api.SeverityWarning
+}

@@ -1,0 +1,2 @@
+// Package replay sends earlier changes to a target of events again.
+package replay

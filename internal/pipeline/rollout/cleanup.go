@@ -1,0 +1,122 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/contracts"
+	"github.com/millrace/millrace/internal/function/finished"
+	"github.com/millrace/millrace/internal/function/parked"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/planning"
+	"github.com/millrace/millrace/internal/pipeline/status"
+	"github.com/millrace/millrace/internal/pipeline/stored"
+)
+
+// forgetContracts deletes the contracts under a pipeline's name, so that its successor inherits no
+// acceptance. It runs at both the deletion and the creation, either of which may find Kafka down.
+func (s *Runner) forgetContracts(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, stored.CleanTime)
+	defer cancel()
+	notes, _ := s.cluster.SinkNotes(ctx, contracts.Owner(name))
+	var deletions []connectors.Note
+	for note := range notes {
+		deletions = append(deletions, connectors.Note{Name: note})
+	}
+	if len(deletions) > 0 {
+		_ = s.cluster.SaveNotes(ctx, contracts.Owner(name), deletions)
+	}
+}
+
+// strandedReaders names the connectors that still read a topic of deleted members.
+func (s *Runner) strandedReaders(topic string) (left []api.Leftover) {
+	for _, reader := range s.cluster.Readers(topic) {
+		left = append(left, api.Leftover{
+			Message: fmt.Sprintf("Topic %s gets no more records. It stays, because connector %s reads it.", topic, reader),
+			Fix:     planning.FixForReaders,
+		})
+	}
+	return left
+}
+
+// cleanTargets removes the offsets and side tables of stopped sinks. These are harmless, so a failure is only reported.
+func cleanTargets(ctx context.Context, p *stored.Pipeline) (left []api.Leftover) {
+	sinks := p.With(api.RoleTarget)
+	errs := make([]error, len(sinks))
+	var cleaning sync.WaitGroup
+	for i, m := range sinks { // at once, because each target that hangs takes CleanTime
+		cleaning.Go(func() { errs[i] = cleanMember(ctx, m) })
+	}
+	cleaning.Wait()
+	for i, m := range sinks {
+		if err := errs[i]; err != nil {
+			left = append(left, api.Leftover{
+				Message: fmt.Sprintf("The target %q still has this pipeline's progress: %v", m.Part, err),
+				Fix:     "Drop its tables " + definition.OwnTables + " when no pipeline or connector writes there any more.",
+			})
+		}
+	}
+	return left
+}
+
+// cleanMember removes the objects of a stopped source or sink from its database.
+func cleanMember(ctx context.Context, m stored.Member) error {
+	ctx, cancel := context.WithTimeout(ctx, stored.CleanTime)
+	defer cancel()
+	return m.Call(func(p *connectors.Plugin, resolved definition.Settings) error {
+		var task any
+		if m.Role == api.RoleSource {
+			task = p.NewSource()
+		} else {
+			task = p.NewSink()
+		}
+		if cleaner, ok := task.(connectors.Cleaner); ok {
+			return cleaner.Clean(ctx, resolved)
+		}
+		return nil
+	})
+}
+
+func sourceLeftovers(m stored.Member) (left []api.Leftover) {
+	if p, ok := connectors.Lookup(m.Config[config.ConnectorClass]); ok && p.Leaves != nil {
+		for _, d := range p.Leaves(m.Config) {
+			left = append(left, api.Leftover{Message: d.Message, Fix: d.Fix})
+		}
+	}
+	return left
+}
+
+// releaseTopics deletes the topics of deleted connectors if remove is set. It returns the topics that remain.
+func (s *Runner) releaseTopics(ctx context.Context, p *stored.Pipeline, remove bool) (left []api.Leftover) {
+	ctx, cancel := context.WithTimeout(ctx, kafka.TopicChangeLimit)
+	defer cancel()
+	for _, m := range p.Members { // most have no such topic, so it is never listed as left
+		if m.Config[config.ParkSecret] != "" && remove {
+			_ = s.cluster.DeleteTopic(ctx, parked.Topic(m.Topic()))
+		}
+		if _, hasFunction := status.HostedBy(p, m); hasFunction && remove {
+			_ = s.cluster.DeleteTopic(ctx, finished.Topic(s.cluster.StateTopic(m.Name)))
+		}
+	}
+	for _, topic := range s.live.TopicsOf(p) {
+		if readers := s.strandedReaders(topic); len(readers) > 0 {
+			left = append(left, readers...)
+			continue
+		}
+		message := fmt.Sprintf("Topic %s is no longer used.", topic)
+		if remove {
+			err := s.cluster.DeleteTopic(ctx, topic)
+			if err == nil {
+				continue
+			}
+			message += fmt.Sprintf(" Kafka has not deleted it: %v.", err)
+		}
+		left = append(left, api.Leftover{Message: message, Fix: "Delete it with Kafka's tools."})
+	}
+	return left
+}

@@ -1,0 +1,133 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/stored"
+	"github.com/millrace/millrace/internal/pipeline/wording"
+	"github.com/millrace/millrace/internal/telemetry/health"
+)
+
+// NewWordings returns the wording of each member. All messages of a status share them, because
+// each of thousands of tables can have a problem.
+func NewWordings(p *stored.Pipeline, reports map[string]stored.Report) map[string]wording.Wording {
+	tables := sync.OnceValue(func() map[string]bool { return reportedTableSet(reports) })
+	wordings := map[string]wording.Wording{}
+	for _, m := range p.Members {
+		wordings[m.Name] = wording.NewWording(p.Spec, m, func(name string) bool { return tables()[name] })
+	}
+	return wordings
+}
+
+func reportedTableSet(reports map[string]stored.Report) map[string]bool {
+	tables := map[string]bool{}
+	for _, report := range reports {
+		for _, task := range report.Tasks {
+			for _, t := range task.Tables {
+				tables[t.Table] = true
+			}
+		}
+	}
+	return tables
+}
+
+// wordingOf also accepts the zero Member, for a message about the whole pipeline.
+func (o Observation) wordingOf(m stored.Member) wording.Wording {
+	if w, ok := o.Wordings[m.Name]; ok {
+		return w
+	}
+	return wording.NewWording(o.Spec, m, func(string) bool { return false })
+}
+
+// tablesQuotingUser returns the tables whose problems quote the user's function or service.
+func tablesQuotingUser(problems []health.Problem) map[string]bool {
+	tables := map[string]bool{}
+	for _, p := range problems {
+		if wording.QuotesUser(p.Code) {
+			tables[p.Table] = true
+		}
+	}
+	return tables
+}
+
+// rewriteWarnings returns the warnings of chores in the file's words.
+func (o Observation) rewriteWarnings(warnings []api.PipelineProblem) (rewritten []api.PipelineProblem) {
+	for _, p := range warnings {
+		rewritten = append(rewritten, o.wordingOf(o.ConnectorOf(p.Part)).RewriteProblem(p))
+	}
+	return rewritten
+}
+
+// rewriteProof returns a comparison with its reason in the file's words. The reason can name keys
+// of both the source and the sink.
+func (o Observation) rewriteProof(proof *api.TableProof) *api.TableProof {
+	if proof == nil || proof.Reason == "" {
+		return proof
+	}
+	rewritten := *proof
+	for _, name := range []string{proof.Source, proof.Sink} {
+		rewritten.Reason = o.wordingOf(o.Member(name)).Rewrite(rewritten.Reason)
+	}
+	return &rewritten
+}
+
+// SubjectOf names a member at the start of a sentence.
+func SubjectOf(p *stored.Pipeline, m stored.Member) string {
+	switch {
+	case m.Role != api.RoleStep:
+		return "The " + m.Role
+	case m.StepAlias() == definition.AliasFunction:
+		return "The function"
+	case m.StepAlias() == definition.AliasSelect:
+		return "The condition in when"
+	}
+	label := p.StepLabel(m, "")
+	return strings.ToUpper(label[:1]) + label[1:]
+}
+
+// messageOf names the member in a problem's message. Its connector knows only tasks and "the step".
+func messageOf(p *stored.Pipeline, m stored.Member, problem health.Problem) string {
+	subject, message := SubjectOf(p, m), problem.Message
+	if problem.Predicate != "" {
+		message = subject + " " + problem.Predicate
+		if problem.Task > 0 {
+			message = fmt.Sprintf("%s (task %d) %s", subject, problem.Task, problem.Predicate)
+		}
+	}
+	if m.Role != api.RoleStep {
+		return message
+	}
+	if before, after, ok := strings.Cut(message, "The step fails on "); ok {
+		return before + subject + " fails on " + after
+	}
+	if problem.Predicate != "" {
+		return message
+	}
+	return subject + ": " + message
+}
+
+// functionAdvice returns a further line for the fix of a failed step, or "" if the member runs no
+// deployed function. The failed step can also be a mapping in the same connector.
+func functionAdvice(p *stored.Pipeline, m stored.Member) string {
+	f, _ := HostedBy(p, m)
+	name := f.Own[definition.KeyFunction]
+	if name == "" {
+		return ""
+	}
+	return "\nIf the function is the cause, see " + shell.Command("millrace function logs", name) +
+		", and deploy a corrected version with " + shell.Command("millrace function deploy", name) + " --dir DIR"
+}
+
+// Reword returns an error's text from one of the members with the file's names for its keys.
+func Reword(p *stored.Pipeline, m stored.Member, text string) string {
+	return wording.NewWording(p.Spec, m, func(name string) bool {
+		return slices.Contains(p.Spec.Tables,
+			name)
+	}).Rewrite(text)
+}

@@ -1,0 +1,235 @@
+package wording
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/function/contracts"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/stored"
+)
+
+// Wording rewrites the messages of one member for the user of a pipeline's file. Connectors do not
+// know that file, and name their own keys.
+type Wording struct {
+	// vocabulary is built on demand, because most messages name no key.
+	vocabulary func() *Vocabulary
+	// isTable reports whether a name is one of the user's tables, which must stay as it is.
+	isTable func(name string) bool
+}
+
+// NewWording returns the wording of a member. isTable tells the names of tables from keys.
+func NewWording(spec api.PipelineSpec, m stored.Member, isTable func(string) bool) Wording {
+	return Wording{sync.OnceValue(func() *Vocabulary { return NewVocabulary(spec, m) }), isTable}
+}
+
+// rephrasings has pairs of a connector's advice and a pipeline's, where another name for the key would
+// not make the advice right.
+var rephrasings = []string{
+	"exclude the tables in table.include.list", "add the tables to the pipeline's key exclude",
+	"schema.include.list and table.include.list; their expressions match schema.table",
+	"the pipeline's keys tables and exclude; their patterns are table or schema.table",
+	"table.exclude.list, or in a pipeline with exclude", "the pipeline's key exclude",
+	"table.replace.enabled=true (in a pipeline, on_existing: replace)", "on_existing: replace",
+	"shard.column and table.merge.enabled=true", "shard_column",
+	"with a route or with ${database}", "with a route",
+	"in a transform (ReplaceField for columns, table.name.format for tables)",
+	"with a mapping for a column and a route for a table",
+	"set index.name.format, or add a route", "add a route",
+	"set index.name.format to the name of an index", "add a route to an index",
+	"set table.name.format so that", "add routes so that",
+	"another table (table.name.format)", "another table with a route",
+	"use table.partition.by, or a pipeline's layout", "use the target's layout",
+	"capture them with separate connectors, each with its own topic.prefix", "copy them with separate pipelines",
+	"another audit.path or audit.table", "another directory or table in the URL",
+	"check database.include.list, collection.include.list", "check the URL's database, the pipeline's key tables",
+	"shard.column needs table.events.enabled=true, and", "shard_column needs",
+	"the same shard.column in the source", "shard_column",
+	"this file.format needs", "this format needs",
+	"a pipeline's URL, or set smtp.security=none in a connector", "the URL",
+	"remove this key or stream.topic", "remove this key",
+	", or set consumer.override.group.id", "",
+	"set consumer.override.group.id", "give the pipeline another name",
+	"Must configure one of transform.mapping, function.name, function.command or function.address",
+	"A step needs one of mapping, function, join and sum",
+	"set ssl=false, or", "use clickhouse+http:// in the URL, or",
+	"8443 with ssl=true", "8443 with clickhouse+https://",
+	`": check username and password`, `": check the URL's user and password`,
+	"stop the connector and reset its offsets", "run millrace pipeline reload",
+	"read a new snapshot with a new connector", "load all tables again with millrace pipeline reload",
+	"or one connector for each shard", "or one source for each shard",
+	"needs a transform connector with ", "needs ",
+	"does not have the connector class", "lacks the plugin",
+	"connector open", "its start",
+	"connector close", "its shutdown",
+	"Fix the cause; the task continues", "Fix the cause; the pipeline continues",
+	// A pipeline's repair deletes these rows.
+	" After a new snapshot outside a pipeline, the sinks' tables can still contain rows that the source has deleted " +
+		"in the meantime. To delete these rows, run millrace verify table --source CONNECTOR --sink SINK --repair when " +
+		"the snapshot is complete", "",
+	" A new snapshot does not delete documents from the targets that the source has deleted in the meantime: empty " +
+		"the targets before the snapshot", "",
+}
+
+var (
+	rephraser = strings.NewReplacer(rephrasings...)
+	// polisher corrects the phrases that result from replaced keys.
+	polisher = strings.NewReplacer(
+		"the URL's user and the URL's password", "the URL's user and password",
+		"the URL's user, the URL's password", "the URL's user and password",
+		"channel=mail needs the URL's", "Mail needs the URL's",
+		"${database} to the pipeline's key routes", "a route with ${schema}",
+		"${database} or ${topic} in the pipeline's key routes", "a route",
+	)
+)
+
+// The forms in which Kafka Connect, and so each connector, refuses a key.
+var (
+	invalidValue = regexp.MustCompile(`(?s)Invalid value (.*?) ?for configuration ([^\s:]+): `)
+	missingKey   = regexp.MustCompile(`Missing required configuration "([^"]+)" which has no default value\.`)
+	unknownKey   = regexp.MustCompile(`Unknown configuration key "([^"]+)"\.(?: Did you mean "([^"]+)"\?)?`)
+)
+
+// Rewrite returns a text with the file's names for the member's keys.
+func (w Wording) Rewrite(text string) string {
+	if at := invalidValue.FindStringSubmatchIndex(text); at != nil {
+		return w.Rewrite(text[:at[0]]) + w.describeInvalid(text[at[4]:at[5]], text[at[2]:at[3]]) + w.Rewrite(text[at[1]:])
+	}
+	if found := missingKey.FindStringSubmatch(text); found != nil {
+		before, after, _ := strings.Cut(text, found[0])
+		return w.Rewrite(before) + "A value is missing for " + w.nameKey(found[1]) + "." + w.Rewrite(after)
+	}
+	text = definition.NamePipeline(rephraser.Replace(text))
+	for _, m := range slices.Backward(definition.FindMentions(text)) {
+		if t := w.vocabulary().LookUp(m.Key); t.replaces(m.Key) && !w.isTable(m.Key) {
+			text = text[:m.Start] + t.describe(m.Value) + text[m.End:]
+		}
+	}
+	return polisher.Replace(text)
+}
+
+func (w Wording) nameKey(key string) string {
+	return cmp.Or(w.vocabulary().LookUp(key).describe(""), key)
+}
+
+// describeInvalid begins the message about a key's value. It leaves out a value that the user has not
+// written in this form, such as the regular expression for a pattern.
+func (w Wording) describeInvalid(key, value string) string {
+	switch t := w.vocabulary().LookUp(key); {
+	case t.Kind == termInternal, t.Kind == TermURL:
+		return ""
+	case t.Kind == termField && !strings.HasSuffix(key, definition.KeyFunction):
+		return t.field + ": "
+	}
+	return strings.TrimSpace("Invalid value "+value) + " for " + w.nameKey(key) + ": "
+}
+
+// replaces reports whether the file has another name for a key.
+func (t term) replaces(key string) bool {
+	switch t.Kind {
+	case termField, termSwitch, TermURL, termParam:
+		return !strings.HasSuffix(t.field, "]."+key) && t.Detail != key
+	default:
+		return false
+	}
+}
+
+// describe names a term in a sentence. value is empty, or the value that the sentence gives the key.
+func (t term) describe(value string) string {
+	name := t.field[strings.LastIndexByte(t.field, '.')+1:]
+	switch {
+	case t.Kind == termParam:
+		return strings.TrimSuffix("the URL's parameter "+t.Detail+"="+value, "=")
+	case t.Kind == TermURL && t.Detail == "":
+		return strings.TrimSpace("the URL " + value)
+	case t.Kind == TermURL:
+		return strings.TrimSpace("the URL's " + t.Detail + " " + value)
+	case t.Kind == termSwitch && value == "true":
+		return name + ": " + t.Detail
+	case t.Kind == termField && value != "" && !isTopLevel(t.field):
+		return name + ": " + value
+	case isTopLevel(t.field):
+		return "the pipeline's key " + t.field
+	}
+	return t.field
+}
+
+// The ends of a clause that already says where a key belongs, or that is about another connector.
+var (
+	endsInConfig = regexp.MustCompile(`^[^,;\n]*'s config`)
+	endsInSource = regexp.MustCompile(`^[^,;\n]* in the source\b|^ there`)
+)
+
+// placeKeys says where the file takes the keys that a text names, and that have no field. It returns
+// "" if there are none.
+func (w Wording) placeKeys(text string) string {
+	var sentences []string
+	keys := map[string][]string{}
+	for _, m := range definition.FindMentions(text) {
+		switch t := w.vocabulary().LookUp(m.Key); {
+		case endsInConfig.MatchString(text[m.End:]):
+		case m.Value != "" && endsInSource.MatchString(text[m.End:]):
+			keys["the source's config"] = append(keys["the source's config"], m.Key)
+		case t.Kind == termConfig && !w.isTable(m.Key):
+			parent := strings.TrimSuffix(t.field, "."+m.Key)
+			keys[parent] = append(keys[parent], m.Key)
+		}
+	}
+	for parent, names := range keys {
+		sentences = append(sentences, fmt.Sprintf("The pipeline's file takes %s under %s.", definition.Enumerate(names),
+			parent))
+	}
+	slices.Sort(sentences)
+	return strings.Join(sentences, " ")
+}
+
+// QuotesUser reports whether the messages with a code end with the words of the user's own function
+// or service.
+func QuotesUser(code connectors.Code) bool {
+	return contracts.WaitsForStep(code) || code == connectors.CodeRowsParked || code == connectors.CodeRowRejected
+}
+
+// RewriteProblem rewrites the message and the fix of a problem.
+func (w Wording) RewriteProblem(p api.PipelineProblem) api.PipelineProblem {
+	isTable := w.isTable
+	w.isTable = func(name string) bool { return name == p.Table || isTable(name) }
+	p.Fix = w.Rewrite(p.Fix)
+	advice := p.Fix
+	if !QuotesUser(connectors.Code(p.Code)) {
+		p.Message = w.Rewrite(p.Message)
+		advice += "\n" + p.Message
+	}
+	if places := w.placeKeys(advice); places != "" {
+		p.Fix = strings.TrimPrefix(p.Fix+"\n"+places, "\n")
+	}
+	return p
+}
+
+// DescribeRefusal returns the plan's error for a problem of the member's config.
+func (w Wording) DescribeRefusal(problem configdef.Problem) api.PipelineProblem {
+	v := w.vocabulary()
+	out := api.PipelineProblem{
+		Severity: api.SeverityError, Code: string(connectors.CodeInvalidConfig), Part: v.member.Part,
+		Field: cmp.Or(v.LookUp(problem.Key).field, v.path), Message: problem.Message,
+	}
+	found := unknownKey.FindStringSubmatch(problem.Message)
+	if found == nil {
+		return w.RewriteProblem(out)
+	}
+	out.Message = "Unknown key: " + w.nameKey(problem.Key) + "."
+	switch near := v.LookUp(found[2]); {
+	case near.replaces(found[2]):
+		out.Message += " Did you mean " + near.describe("") + "?"
+	case near.Kind == termConfig:
+		_, key, _ := strings.Cut(near.field, ".config.")
+		out.Message += " Did you mean " + key + "?"
+	}
+	return out
+}

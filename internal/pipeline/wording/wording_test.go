@@ -1,0 +1,249 @@
+package wording
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"reflect"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/dev/testkit/fixture"
+	"github.com/millrace/millrace/internal/dev/testkit/messages"
+)
+
+// allWordings returns the wordings of all kinds of sources, steps and targets, by their packages.
+func allWordings(t *testing.T) map[string][]Wording {
+	all := map[string][]Wording{}
+	for _, e := range connectors.Endpoints() {
+		spec, part := fixture.Parse(t, fixture.FileWithSteps), "copy"
+		var expand any
+		spec.Sources[0].Config = nil
+		if e.Source != nil {
+			spec.Sources[0].URL, part, expand = e.Example, "source", e.Source.Config
+		} else {
+			spec.Targets[0].URL, expand = e.Example, e.Target.Config
+		}
+		dir, _, _ := strings.Cut(path.Base(runtime.FuncForPC(reflect.ValueOf(expand).Pointer()).Name()), ".")
+		dir = strings.TrimSuffix(dir, "endpoint")
+		all[dir] = append(all[dir], NewWording(spec, fixture.Expand(t, spec).ConnectorOf(part), fixture.NoTables))
+	}
+	spec := fixture.Parse(t, fixture.FileWithSteps)
+	for _, m := range fixture.Expand(t, spec).With(api.RoleStep) {
+		all["transform"] = append(all["transform"], NewWording(spec, m, fixture.NoTables))
+	}
+	return all
+}
+
+// outsidePipelines has parts of the messages that name a key, and that no pipeline gets.
+var outsidePipelines = []string{
+	// A pipeline always sets these keys, and sets them right.
+	"needs table.events.enabled=true.", "the signal orders needs", "the signal sync needs",
+	"table.events.enabled=true there",
+	"table.events.enabled=true in ", "(with table.events.enabled=true", "has table.events.enabled=true",
+	"table.events.enabled=true needs", "set connector.class", "topics.regex", "reload.requests: ", "paused.tables",
+	"topic.regex", "stream.topic keeps the order", "Set either audit.path", "with state runs as one task",
+	"the URL contains a login", "must not contain the login", "put the login into", "(tasks.max)",
+	// These are about requests and plugins that only plain connectors have.
+	"the partition must be", "Connectors use function", "the plugin uses its consumer group",
+	"database.include.list, table.include.list",
+	// These are help texts.
+	"connectors/internal/tables/following.go", "What to do when the stream", "determines the database type",
+}
+
+// mayNameConnectors has parts of the messages, or of their files' names, that may have the word
+// "connector" after the rewrite.
+var mayNameConnectors = []string{
+	// The user has created these connectors beside the pipeline.
+	"another connector", "internal/pipeline/planning/readers.go", "because connector X reads it",
+	"no pipeline or connector", "belongs to pipeline",
+	// Two writers of one table or offset are told apart by their internal names.
+	"would both be written to", "through connector X and topic X", "connector X in topic X",
+	// These commands and endpoints are about plain connectors.
+	"coordinator/herder/", "internal/verify/connectorcheck/", "internal/verify/pairing/", "internal/verify/repair.go",
+	"internal/function/replay/", "internal/kafka/dlq/", "internal/kafka/ledger/", "internal/kafka/trim/",
+	"internal/kafka/kafkaconf/", "worker/trial.go", "worker/connect/", "connectors/filestream/",
+	// A pipeline gets other advice here.
+	"internal/telemetry/health/advice.go", "connector offsets", "connectors/searchsink/keychange.go",
+	// A pipeline's expansion excludes these mistakes.
+	"worker/pipe/tables.go", "use a connector for each kind", "use a transform connector", "no pipeline's target",
+	"connector-defined", "has the unknown kind",
+	// These are about the whole node, or for programmers.
+	"internal/config/class.go", "internal/config/node.go", "quiet connectors", "connectors: ", "of the step or connector",
+	// These are help texts.
+	"Connector name", "Connector class", "The sql connector with", "It replaces a transform connector",
+}
+
+var (
+	connectorWord = regexp.MustCompile(`(?i)\bconnectors?\b(?:[^.]|\.\s|\.?$)`)
+	// Sinks keep their state in tables with a column connector.
+	sqlOrPattern = regexp.MustCompile(`^(SELECT|INSERT|UPDATE|DELETE|CREATE) |connector=|(BY|CONFLICT) \(?connector|` +
+		`connector varchar|\(connector\)`)
+)
+
+// A pipeline's user has created no connector.
+func TestMessagesNameNoConnector(t *testing.T) {
+	t.Parallel()
+	spec := fixture.Parse(t, fixture.FileWithSteps)
+	w := NewWording(spec, fixture.Expand(t, spec).Members[0], fixture.NoTables)
+	unused := slices.Clone(mayNameConnectors)
+	for _, m := range scanMessages(t) {
+		has := func(part string) bool { return strings.Contains(m.File+m.Text, part) }
+		if !connectorWord.MatchString(m.Text) || sqlOrPattern.MatchString(m.Text) {
+			continue
+		}
+		unused = slices.DeleteFunc(unused, has)
+		if slices.ContainsFunc(mayNameConnectors, has) || slices.ContainsFunc(outsidePipelines, has) {
+			continue
+		}
+		if text := w.Rewrite(" " + m.Text); connectorWord.MatchString(text) {
+			t.Errorf("%s:%d names a connector to a pipeline: %s", m.File, m.Line, text)
+		}
+	}
+	if len(unused) > 0 {
+		t.Errorf("no message has %q any more", unused)
+	}
+	const quoting = `The connector refuses "the connector" in Key (name)=(this connector): check the connector's user`
+	want := `The pipeline refuses "the connector" in Key (name)=(this connector): check the pipeline's user`
+	if got := w.Rewrite(quoting); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// scanMessages returns the messages of all code that reports to a pipeline.
+func scanMessages(t *testing.T) []messages.Message {
+	t.Helper()
+	found, err := messages.Scan("../../..", "connectors", "worker", "coordinator/herder", "internal/config",
+		"internal/format", "internal/function", "internal/kafka", "internal/network", "internal/pipeline",
+		"internal/telemetry", "internal/verify")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.DeleteFunc(found, func(m messages.Message) bool {
+		return m.File == "internal/pipeline/wording/wording.go"
+	})
+}
+
+// usersOfSharedCode limits the connectors that get the messages of a path. Otherwise all get them.
+var usersOfSharedCode = map[string][]string{
+	"connectors/internal/cdc/":   {"mysqlcdc", "postgrescdc", "mongocdc"},
+	"connectors/internal/queue/": {"mqttqueue", "natsqueue", "rabbitqueue", "redisqueue"},
+	"worker/pipe/parking.go":     {"postgrescdc"}, // only a source can have several tasks
+}
+
+// dottedName includes the ? of a URL's parameter, which is no key then.
+var dottedName = regexp.MustCompile(`[?\w\[\]-]+(\.[\w\[\]-]+)+`)
+
+// foreignKeys returns the keys in a text that a file refuses, or has another name for.
+func foreignKeys(w Wording, text string) []string {
+	return slices.DeleteFunc(dottedName.FindAllString(text, -1), func(key string) bool {
+		found := w.vocabulary().LookUp(key)
+		return found.Kind != termInternal && !found.replaces(key)
+	})
+}
+
+// The golden file shows each rewritten message. Read a new one, and check that its advice works.
+func TestMessagesUseKeysOfFile(t *testing.T) {
+	t.Parallel()
+	found := scanMessages(t)
+	byPackage, rewritten := allWordings(t), map[string]bool{}
+	all := slices.Concat(slices.Collect(maps.Values(byPackage))...)
+	for _, m := range found {
+		has := func(part string) bool { return strings.Contains(m.File+m.Text, part) }
+		if !dottedName.MatchString(m.Text) || slices.ContainsFunc(outsidePipelines, has) {
+			continue
+		}
+		wordings := byPackage[strings.Split(m.File, "/")[1]]
+		for dir, users := range usersOfSharedCode {
+			for _, user := range users {
+				if strings.HasPrefix(m.File, dir) {
+					wordings = append(wordings, byPackage[user]...)
+				}
+			}
+		}
+		if wordings == nil {
+			wordings = all
+		}
+		for _, w := range wordings {
+			if len(foreignKeys(w, m.Text)) == 0 {
+				continue
+			}
+			text := w.Rewrite(m.Text)
+			if keys := foreignKeys(w, text); len(keys) > 0 {
+				t.Errorf("%s:%d names %v to a pipeline: %s", m.File, m.Line, keys, text)
+				break
+			}
+			rewritten[fmt.Sprintf("%q\n", text)] = true
+		}
+	}
+	parts := slices.Clone(outsidePipelines)
+	for pair := range slices.Chunk(rephrasings, 2) {
+		parts = append(parts, pair[0])
+	}
+	for _, part := range parts {
+		if !slices.ContainsFunc(found, func(m messages.Message) bool { return strings.Contains(m.File+m.Text, part) }) {
+			t.Errorf("no message has %q any more", part)
+		}
+	}
+	testkit.Golden(t, "testdata/messages.txt", strings.Join(slices.Sorted(maps.Keys(rewritten)), ""))
+}
+
+// The scan cannot see a key that a check takes from a variable, so this test refuses each key.
+func TestEachExpandedKeyHasField(t *testing.T) {
+	t.Parallel()
+	for dir, wordings := range allWordings(t) {
+		for _, w := range wordings {
+			for key := range w.vocabulary().member.Config {
+				got := w.DescribeRefusal(configdef.Invalid(key, "1", "it is wrong"))
+				if got.Field == "" || len(foreignKeys(w, got.Message)) > 0 || strings.Contains(got.Message, "transforms.") {
+					t.Errorf("%s: %s gives %+v", dir, key, got)
+				}
+			}
+		}
+	}
+}
+
+func TestAdvicePlacesKeysWithoutField(t *testing.T) {
+	t.Parallel()
+	spec := fixture.Parse(t, fixture.FileWithSteps)
+	w := NewWording(spec, fixture.Expand(t, spec).ConnectorOf("copy"), fixture.NoTables)
+	for fix, want := range map[string]string{
+		"set rounding.enabled=true":                   "takes rounding.enabled under targets[0].config.",
+		"set toast.mode=read in the source":           "takes toast.mode under the source's config.",
+		"raise function.instances.min":                "takes function.instances.min under targets[0].steps[0].config.",
+		"set drop.enabled=true":                       "set on_drop: drop",
+		"set rounding.enabled in the target's config": "in the target's config",
+	} {
+		if got := w.RewriteProblem(api.PipelineProblem{Fix: fix}).Fix; !strings.HasSuffix(got, want) {
+			t.Errorf("%q became %q, want the end %q", fix, got, want)
+		}
+	}
+}
+
+func TestWordingKeepsTextOfUsers(t *testing.T) {
+	t.Parallel()
+	spec := fixture.Parse(t, fixture.FileWithSteps)
+	w := NewWording(spec, fixture.Expand(t, spec).Members[0], func(name string) bool { return name == "database.port" })
+	for _, p := range []api.PipelineProblem{
+		{Message: "Table database.user has no key."},
+		{Message: "The copy of database.port differs."},
+		{Message: "The copy of database.user differs.", Table: "database.user"},
+		{Message: `the table's value 'set database.user' or "in topic.prefix" is too long`},
+		{Message: "Key (name)=(database.user) exists. Failing row contains (database.user, in topic.prefix)."},
+		{Message: "cannot read in /etc/database.user or my.database.user or database.username"},
+		{Message: "Step 1 fails on table t: check database.user", Code: string(connectors.CodeStepFails)},
+		{Fix: "millrace pipeline confirm p rabbitmq.queue --target copy", Table: "rabbitmq.queue"},
+		{Fix: "check database.password"}, // the file has this key
+	} {
+		if got := w.RewriteProblem(p); got != p {
+			t.Errorf("%+v became %+v", p, got)
+		}
+	}
+}
