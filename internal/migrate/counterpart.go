@@ -15,7 +15,8 @@ import (
 // ownJars before a class names the plugin of Kafka Connect where Millrace has a connector for that class, too.
 const ownJars = "java:"
 
-// compared says what the built-in connector changes for users of a plugin. The figures are in docs/benchmarks.md.
+// compared says what the built-in connector changes for users of a plugin. The figures are in
+// docs/reference/measurements.md.
 var compared = map[string]string{
 	"io.debezium.connector.mysql.MySqlConnector":         lighter,
 	"io.debezium.connector.mariadb.MariaDbConnector":     lighter,

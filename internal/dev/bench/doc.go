@@ -2,7 +2,7 @@
 // one table and one broker for both, each alone, in turn, round after round. A consumer of the topic takes
 // the measurements; the systems' own metrics are not used.
 //
-//	make bench                     the whole comparison, about an hour; docs/benchmarks.md gets the tables
+//	make bench                     the whole comparison, about an hour; the manual gets the tables
 //	go run ./internal/dev/bench -help  parts of it
 //
 // The part copy measures the whole way from one database into another, beside the databases' own replication, pgloader
