@@ -53,7 +53,8 @@ func needsCourier(task connectors.SinkTask, steps *pipe.Options) bool {
 }
 
 func (l *loop) useCourier(ctx context.Context) error {
-	finder, err := newRowFinder(ctx, l)
+	finder, err := newRowFinder(ctx, l.decoder, l.function, l.tables)
+	l.decoder.finder = finder
 	l.courier = &courier{l: l, rows: finder}
 	l.courier.retrier = retrier{l: l, courier: l.courier}
 	l.tables.canHold, l.requests.keepsActions = true, true

@@ -53,22 +53,22 @@ type rejection struct {
 // message, and the steps do not say which row has caused a result. So the finder runs them again, row by
 // row. That happens only after a failure.
 type rowFinder struct {
-	l     *loop
-	codec *change.Codec
-	apply func(kafka.Fetched) (*pipe.Outcome, error)
+	decoder *rowDecoder
+	codec   *change.Codec
+	apply   func(kafka.Fetched) (*pipe.Outcome, error)
 }
 
 // newRowFinder returns a finder whose calls of steps end with ctx.
-func newRowFinder(ctx context.Context, l *loop) (*rowFinder, error) {
-	codec, err := change.NewCodec(StepDeps(l.Deps).Converters)
+func newRowFinder(ctx context.Context, decoder *rowDecoder, steps *pipe.Inline, tables *catalog) (*rowFinder, error) {
+	codec, err := change.NewCodec(StepDeps(decoder.Deps).Converters)
 	apply := func(m kafka.Fetched) (*pipe.Outcome, error) {
-		out, err := l.function.Apply(ctx, []kafka.Fetched{l.tables.asFirstLoad(m)})
+		out, err := steps.Apply(ctx, []kafka.Fetched{tables.asFirstLoad(m)})
 		if err != nil {
 			return nil, connectors.Retriable(err)
 		}
 		return &out[0], nil
 	}
-	return &rowFinder{l: l, codec: codec, apply: apply}, err
+	return &rowFinder{decoder: decoder, codec: codec, apply: apply}, err
 }
 
 // readFailed adds the records of a message that has failed as a whole. Each failing row gets one
@@ -84,7 +84,7 @@ func (f *rowFinder) readFailed(r *rows, m *kafka.Fetched, whole *rejection) erro
 			return err
 		}
 		first := len(r.records)
-		stage, err := f.l.readMade(r, &row, o)
+		stage, err := f.decoder.readMade(r, &row, o)
 		if connectors.IsRetriable(err) {
 			return err
 		} else if err != nil {

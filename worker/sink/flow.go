@@ -47,7 +47,7 @@ func (l *loop) useFlow(ctx context.Context, steps *pipe.Options) {
 		return
 	}
 	task, sends := l.task.(sender)
-	_, readsDrafts := l.dec.(*convert.Decoder)
+	_, readsDrafts := l.decoder.dec.(*convert.Decoder)
 	if needsBytes := sends || l.courier != nil || l.Settings.Events; readsDrafts && !needsBytes {
 		l.function.KeepDrafts()
 	}

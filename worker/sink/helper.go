@@ -30,9 +30,16 @@ var (
 	helperRetries = backoff.Policy{Min: 100 * time.Millisecond, Max: 30 * time.Second}
 )
 
-// helper writes every nth block of a first load. It uses the loop only to decode.
+// helper writes every nth block of a first load.
 type helper struct {
-	*loop
+	runner.Deps
+	function *pipe.Inline // nil: there is none
+	reader   reader
+	tables   *catalog
+	decoder  *rowDecoder
+	// now has the rows of the block that it writes.
+	now rows
+
 	sharer loadSharer
 	tp     kafka.TopicPartition
 	size   blockSize
@@ -76,12 +83,10 @@ func help(
 	}
 	d.Live.Started()
 	h := &helper{
-		loop: &loop{
-			Deps: d, task: task, function: inline, dec: dec, reader: reader{deps: d}, tables: newCatalog(d, task, store{}),
-		},
-		sharer: sharer, tp: kafka.TopicPartition{Topic: d.Settings.Topics[0]},
+		Deps: d, function: inline, reader: reader{deps: d}, tables: newCatalog(d, task, store{}),
+		sharer: sharer, tp: kafka.TopicPartition{Topic: d.Settings.Topics[0]}, size: blockSizeOf(d, task),
 	}
-	h.size = h.blockSize()
+	h.decoder = newRowDecoder(d, task, dec, h.tables.selectsMessage)
 	g.Go(runner.Guard(d.Logger, func() error {
 		h.run(active)
 		<-run.Done()
@@ -204,7 +209,7 @@ func (h *helper) records(ctx context.Context, msgs []kafka.Fetched) ([]record.Re
 		outcomes = append(outcomes, some...)
 		h.Live.Moved()
 	}
-	if h.decode(&h.now, msgs, outcomes, nil); len(h.now.unread) > 0 {
+	if h.decoder.decode(&h.now, msgs, outcomes, nil); len(h.now.unread) > 0 {
 		return nil, h.now.unread[0].err
 	}
 	return h.now.records, nil

@@ -85,7 +85,7 @@ func (l *loop) lookAhead(ctx context.Context, in *input) {
 	if in.rows == nil { // now: a decoder serves one goroutine at a time
 		leave := l.Live.Enter(runner.WaitPut)
 		in.rows = &l.now
-		l.decode(in.rows, in.msgs, nil, nil)
+		l.decoder.decode(in.rows, in.msgs, nil, nil)
 		leave()
 	}
 	ahead, r := make(chan *input, 1), &l.later[0]
@@ -100,7 +100,7 @@ func (l *loop) lookAhead(ctx context.Context, in *input) {
 			if err == nil && len(next.msgs) > 0 && kafka.Size(next.msgs) <= fetchBytes {
 				l.decoding.Store(true)
 				defer l.decoding.Store(false)
-				l.decode(r, next.msgs, nil, nil)
+				l.decoder.decode(r, next.msgs, nil, nil)
 				next.rows = r
 			}
 			return err

@@ -37,21 +37,21 @@ func canalOptions(options map[string]string) map[string]string {
 
 // truncationOf returns the value of a truncation's message, or nil if the target gets none. Only Canal
 // JSON has such a message. If a step chooses the topics, the sample does not tell where the rows are.
-func (l *loop) truncationOf(e *tableevent.Event) []byte {
+func (d *rowDecoder) truncationOf(e *tableevent.Event) []byte {
 	marksTopic := func(h tableevent.SampleHeader) bool { return h.Key == tableevent.OwnTopicHeader }
-	if !l.Settings.Truncations || e.Sample == nil || slices.ContainsFunc(e.Sample.Headers, marksTopic) {
+	if !d.Settings.Truncations || e.Sample == nil || slices.ContainsFunc(e.Sample.Headers, marksTopic) {
 		return nil
 	}
 	return change.Truncation(e.Sample.Value)
 }
 
 // readTruncation adds the message that tells a target of events of a truncation.
-func (l *loop) readTruncation(r *rows, m kafka.Fetched, e *tableevent.Event) error {
+func (d *rowDecoder) readTruncation(r *rows, m kafka.Fetched, e *tableevent.Event) error {
 	if !e.Empties() {
 		return nil
 	}
 	label, _ := tableevent.StreamOf(&m)
-	m.Key, m.Value, m.Headers = nil, l.truncationOf(e), nil
+	m.Key, m.Value, m.Headers = nil, d.truncationOf(e), nil
 	if m.Value == nil {
 		return nil
 	}
@@ -65,6 +65,6 @@ func (l *loop) readTruncation(r *rows, m kafka.Fetched, e *tableevent.Event) err
 			m.Headers = append(m.Headers, h)
 		}
 	}
-	_, err := l.read(r, m, m.Topic)
+	_, err := d.read(r, m, m.Topic)
 	return err
 }

@@ -88,7 +88,7 @@ func (o *outbox) oldestTime() int64 {
 // add decodes messages that have passed the steps.
 func (o *outbox) add(_ context.Context, msgs []kafka.Fetched, seams []seam, outcomes []pipe.Outcome) error {
 	b := &sentBatch{msgs: slices.Clone(msgs), seams: seams}
-	o.l.decodeOutcomes(&b.rows, b.msgs, outcomes, nil)
+	o.l.decoder.decodeOutcomes(&b.rows, b.msgs, outcomes, nil)
 	if n := len(b.rows.unread); n > 0 && connectors.IsRetriable(b.rows.unread[n-1].err) {
 		return b.rows.unread[n-1].err // it is not the message's fault
 	}

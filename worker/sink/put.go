@@ -55,7 +55,7 @@ func (l *loop) put(ctx context.Context, in *input, first, n int) error {
 	case in.rows != nil:
 		return l.passDecoded(ctx, msgs, seamsOf(in.seams, first, n), in.rows, first)
 	case l.function == nil:
-		l.decodeOutcomes(&l.now, msgs, nil, helped)
+		l.decoder.decodeOutcomes(&l.now, msgs, nil, helped)
 		return l.passDecoded(ctx, msgs, seamsOf(in.seams, first, n), &l.now, 0)
 	}
 	// A skipped message gets another call after the decision about the failure before it.
@@ -71,7 +71,7 @@ func (l *loop) put(ctx context.Context, in *input, first, n int) error {
 		if n == 0 {
 			continue
 		}
-		l.decodeOutcomes(&l.now, msgs[:n], outcomes, helped)
+		l.decoder.decodeOutcomes(&l.now, msgs[:n], outcomes, helped)
 		if err := l.passDecoded(ctx, msgs[:n], seamsOf(in.seams, first, n), &l.now, 0); err != nil {
 			return err
 		}
@@ -111,7 +111,7 @@ func (l *loop) leavesOut(m *kafka.Fetched) bool {
 
 // passOutcomes takes messages that have passed the steps to the target.
 func (l *loop) passOutcomes(ctx context.Context, msgs []kafka.Fetched, seams []seam, outcomes []pipe.Outcome) error {
-	l.decodeOutcomes(&l.now, msgs, outcomes, nil)
+	l.decoder.decodeOutcomes(&l.now, msgs, outcomes, nil)
 	return l.passDecoded(ctx, msgs, seams, &l.now, 0)
 }
 

@@ -153,7 +153,7 @@ func (l *loop) missedChanges(t *table, m *kafka.Fetched, event *tableevent.Event
 	if t.New && t.Loaded == m.Offset+1 && !l.Settings.Late { // only late sinks of events get loads
 		cause = "was not captured, and may have got rows"
 	}
-	wasSent := t.Emptied == e.Reload && l.truncationOf(event) != nil
+	wasSent := t.Emptied == e.Reload && l.decoder.truncationOf(event) != nil
 	if e.Kind != connectors.TableReloadEnded || cause == "" || wasSent {
 		return nil
 	}

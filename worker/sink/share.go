@@ -26,10 +26,10 @@ type blockSizer interface {
 	BlockOffsets(hasSteps bool) int64
 }
 
-// blockSize returns the same in all tasks of a sink.
-func (l *loop) blockSize() blockSize {
-	if sizer, ok := l.task.(blockSizer); ok {
-		return blockSize(sizer.BlockOffsets(l.Config["transforms"] != ""))
+// blockSizeOf returns the same in all tasks of a sink.
+func blockSizeOf(d runner.Deps, task connectors.SinkTask) blockSize {
+	if sizer, ok := task.(blockSizer); ok {
+		return blockSize(sizer.BlockOffsets(d.Config["transforms"] != ""))
 	}
 	return 64
 }
@@ -87,7 +87,7 @@ func (l *loop) beginSharing(ctx context.Context, mine []kafka.TopicPartition, ha
 		return nil
 	}
 	if hasHelpers {
-		l.sharing = sharing{sharer: sharer, tp: mine[0], size: l.blockSize()}
+		l.sharing = sharing{sharer: sharer, tp: mine[0], size: blockSizeOf(l.Deps, l.task)}
 	}
 	defer l.Live.Call(runner.WaitOpen)()
 	return sharer.WithdrawLoad(ctx, connectors.TopicPartition(mine[0]))

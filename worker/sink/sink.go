@@ -32,7 +32,6 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/convert"
-	"github.com/millrace/millrace/internal/format/padding"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/telemetry/tracing"
@@ -149,12 +148,13 @@ func Run(
 	undo := d.Live.OnCut(func() { _ = admin.Close() })
 	defer undo()
 	l := &loop{
-		Deps: d, task: task, function: inline, dec: dec, admin: admin, backlog: runner.NewBacklog(d.Progress),
+		Deps: d, task: task, function: inline, admin: admin, backlog: runner.NewBacklog(d.Progress),
 		reader: reader{deps: d, sequencer: &sequencer{}}, own: own, noted: maps.Clone(own),
 		first: map[kafka.TopicPartition]int64{}, done: from, stored: map[kafka.TopicPartition]int64{},
 		failed: map[place]bool{}, renewed: time.Now(), changed: make(chan struct{}), joins: joins, findings: findings,
 		rejected: map[recordPlace]bool{}, tables: newCatalog(d, task, newStore(findings, from, group)),
 	}
+	l.decoder = newRowDecoder(d, task, dec, l.tables.selectsMessage)
 	l.saved, l.requests.saved, l.spreading = saved, saved, spreading
 	l.open.reset()
 	l.startTracing(function)
@@ -243,7 +243,7 @@ type loop struct {
 	task     connectors.SinkTask
 	joins    bool         // the task is a connectors.Member and stores the group's offsets itself
 	function *pipe.Inline // nil: there is none
-	dec      Decoder
+	decoder  *rowDecoder
 	admin    *kafka.Admin
 	dead     *kafka.Producer // nil until there is a dead letter
 	topics   *runner.Topics  // knows how large one may be
@@ -274,10 +274,6 @@ type loop struct {
 	checkPacer backoff.Pacer
 	// rejected are the tolerated records of an open transaction. They come again if the target discards it.
 	rejected map[recordPlace]bool
-
-	decoder sync.Mutex        // guards: dec, the transforms, labels, trimmer
-	labels  map[string]string // the table's topic for each label of a stream
-	trimmer padding.Trimmer
 
 	reader   reader
 	ahead    chan *input // the next input, while lookAhead reads it; nil: nothing is read ahead

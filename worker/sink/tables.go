@@ -8,7 +8,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
@@ -23,60 +22,6 @@ type tableEvent struct {
 	problem error
 	// refusal is the error of a step whose contract the event's table breaks.
 	refusal error
-}
-
-// readTableEvent adds the event of message number at. Its sample row takes the way of real rows.
-func (l *loop) readTableEvent(r *rows, m *kafka.Fetched, at int) error {
-	event, err := tableevent.Decode(m)
-	if err != nil {
-		return err
-	}
-	if err := l.readTruncation(r, *m, event); err != nil {
-		return err
-	}
-	inner := tableevent.Unwrap(*m)
-	e := &tableEvent{event: event, sample: record.Record{
-		Topic: inner.Topic, Partition: m.Partition, Offset: m.Offset, TimestampMS: m.TimestampMS,
-	}}
-	if inner.Topic != m.Topic {
-		e.sample.Origin = m.Topic
-	}
-	if _, follows := l.task.(connectors.TableFollower); follows && !l.Settings.Events && event.Sample != nil {
-		var own rows
-		_, e.problem = l.read(&own, event.Sample.Row(inner), m.Topic)
-		if connectors.IsRetriable(e.problem) {
-			return e.problem
-		}
-		if e.problem == nil && len(own.records) > 0 {
-			e.sample = own.records[0]
-		}
-		if c, ok := e.sample.Value.(*record.ChangeEvent); ok {
-			convert.ReadAdded(c, l.addedColumns(event, c, inner, m.Topic))
-		}
-	}
-	if r.events == nil {
-		r.events = map[int]*tableEvent{}
-	}
-	r.events[at] = e
-	return nil
-}
-
-// addedColumns returns the names that an event's added columns have in the sample, after the sink's transforms.
-func (l *loop) addedColumns(e *tableevent.Event, sample *record.ChangeEvent, m kafka.Fetched, origin string) []string {
-	if len(e.Added) == 0 {
-		return nil
-	}
-	m = e.Sample.Row(m)
-	if m.Value = convert.NullAdded(m.Value, e.Added); m.Value == nil {
-		return e.Added
-	}
-	var own rows
-	if _, err := l.read(&own, m, origin); err == nil && len(own.records) > 0 {
-		if nulled, ok := own.records[0].Value.(*record.ChangeEvent); ok {
-			return append(convert.LostValues(sample, nulled), e.Added...)
-		}
-	}
-	return e.Added
 }
 
 // passAll is passRows for messages that may contain table events. An event follows the flush of the earlier records of
