@@ -94,7 +94,7 @@ func (l *loop) beginCatchUp(ctx context.Context) error {
 	var held []*table
 	for t := range l.tables.holding {
 		if h := t.openHold(); h != nil {
-			if h.stop = 0; h.From < l.done[t.tp] {
+			if h.stop = 0; h.From < l.offsets.done[t.tp] {
 				held = append(held, t)
 			}
 		}
@@ -105,7 +105,7 @@ func (l *loop) beginCatchUp(ctx context.Context) error {
 	from, gathered := map[kafka.TopicPartition]int64{}, false
 	for _, t := range held {
 		if h := t.openHold(); !l.tables.mustWait(t) {
-			h.stop, gathered = endless, gathered || l.durable(t.tp) < h.From
+			h.stop, gathered = endless, gathered || l.offsets.durable(t.tp) < h.From
 			if at, ok := from[t.tp]; !ok || h.Next < at {
 				from[t.tp] = h.Next
 			}
@@ -121,7 +121,7 @@ func (l *loop) beginCatchUp(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := l.commit(ctx); err != nil {
+	if err := l.offsets.commit(ctx); err != nil {
 		return err
 	}
 	l.heldFlow.reset(from)
@@ -152,12 +152,12 @@ func (l *loop) locateHolds(ctx context.Context, held []*table) error {
 			maps.Copy(earliest, first)
 		}
 	}
-	written, err := l.targetOffsets(ctx, ask)
+	written, err := l.offsets.targetOffsets(ctx, ask)
 	if err != nil {
 		return err
 	}
 	_, gathers := l.task.(connectors.Gatherer) // it stores no offset for records that leave nothing in its files
-	exact := l.own != nil && !gathers
+	exact := l.offsets.own != nil && !gathers
 	for _, t := range held {
 		h := t.openHold()
 		if at := written[virtual(t)]; at > h.Next || at < h.Written && exact && slices.Contains(ask, virtual(t)) {
@@ -197,7 +197,9 @@ func (l *loop) readBehind(ctx context.Context) (more bool, err error) {
 	} else if err != nil {
 		return false, err
 	}
-	wanted.msgs = slices.DeleteFunc(wanted.msgs, func(m kafka.Fetched) bool { return m.Offset >= l.done[partitionOf(&m)] })
+	wanted.msgs = slices.DeleteFunc(wanted.msgs, func(m kafka.Fetched) bool {
+		return m.Offset >= l.offsets.done[partitionOf(&m)]
+	})
 	began := time.Now()
 	if err := l.putAll(ctx, wanted); err != nil {
 		return false, err
@@ -244,7 +246,7 @@ func (l *loop) advanceHolds(reached map[kafka.TopicPartition]int64) (more bool) 
 		if h == nil || h.stop == 0 {
 			continue
 		}
-		if next := min(reached[t.tp], l.done[t.tp], h.stop); next > h.Next {
+		if next := min(reached[t.tp], l.offsets.done[t.tp], h.stop); next > h.Next {
 			h.Next = next
 			l.tables.touch(t)
 		}
@@ -252,10 +254,10 @@ func (l *loop) advanceHolds(reached map[kafka.TopicPartition]int64) (more bool) 
 			h.Cause = ""
 		}
 		h.Settled.keepRange(h.Next, endless)
-		if h.Next >= l.done[t.tp] && h.Next < h.leftOutEnd {
+		if h.Next >= l.offsets.done[t.tp] && h.Next < h.leftOutEnd {
 			h.stop = min(h.stop, h.Next) // the next catch-up continues
 		}
-		if h.stop == endless && h.Next >= l.done[t.tp] {
+		if h.stop == endless && h.Next >= l.offsets.done[t.tp] {
 			h.Closed, l.tables.urgent = true, true
 			l.tables.holdChanges++
 			l.tables.touch(t)
@@ -275,7 +277,7 @@ func (l *loop) finishGathered(ctx context.Context) error {
 	defer l.Live.Call(runner.WaitFlush)()
 	for {
 		g.Finish()
-		if err := l.idle(ctx); err != nil || len(l.held) == 0 {
+		if err := l.idle(ctx); err != nil || len(l.offsets.held) == 0 {
 			return err
 		}
 		if err := backoff.Sleep(ctx, commitEvery); err != nil {

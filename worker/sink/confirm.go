@@ -64,7 +64,7 @@ func (l *loop) askTarget(ctx context.Context, now bool) error {
 		defer l.Live.Call(runner.WaitFlush)()
 		return task.ConfirmTarget(ctx, now)
 	}
-	if !now || l.own == nil || l.holdsOffsets(ctx) {
+	if !now || l.offsets.own == nil || l.holdsOffsets(ctx) {
 		return nil
 	}
 	return l.confirmOffsets(ctx)
@@ -72,12 +72,12 @@ func (l *loop) askTarget(ctx context.Context, now bool) error {
 
 func (l *loop) holdsOffsets(ctx context.Context) bool {
 	task, ok := l.task.(offsetHolder)
-	if !ok || len(l.done) == 0 {
+	if !ok || len(l.offsets.done) == 0 {
 		return false
 	}
 	committed := map[connectors.TopicPartition]int64{}
-	for tp := range l.done {
-		committed[connectors.TopicPartition(tp)] = l.own[tp]
+	for tp := range l.offsets.done {
+		committed[connectors.TopicPartition(tp)] = l.offsets.own[tp]
 	}
 	defer l.Live.Call(runner.WaitFlush)()
 	return task.HoldsOffsets(ctx, committed)
@@ -89,11 +89,11 @@ func (l *loop) confirmOffsets(ctx context.Context) error {
 	_, gathers := l.task.(connectors.Gatherer)
 	var kept map[kafka.TopicPartition]int64
 	err := l.Settings.Retry.Do(ctx, func() (err error) {
-		kept, err = l.targetOffsets(ctx, slices.Collect(maps.Keys(l.done)))
+		kept, err = l.offsets.targetOffsets(ctx, slices.Collect(maps.Keys(l.offsets.done)))
 		return err
 	})
-	for tp := range l.done {
-		if err == nil && !gathers && kept[tp] < l.own[tp] {
+	for tp := range l.offsets.done {
+		if err == nil && !gathers && kept[tp] < l.offsets.own[tp] {
 			l.Logger.Warn("the target has lost commits; the task continues at the target's offset")
 			return runner.ErrAgain
 		}

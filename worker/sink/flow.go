@@ -184,7 +184,7 @@ func (f *flow) turn(ctx context.Context) (*input, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	f.queue.kept.sweep(l.done)
+	f.queue.kept.sweep(l.offsets.done)
 	if f.isEmpty() {
 		l.settled(&f.read)
 	} else {
@@ -298,7 +298,7 @@ func (f *flow) poll(ctx context.Context) ([]kafka.Fetched, error) {
 	if !f.isEmpty() || l.heldFlow.isBusy() {
 		return l.reader.poll(ctx, flowTick)
 	}
-	if isStored := l.last.After(f.passedAt) && !l.open.staged; isStored { // a stop need not wait for the poll
+	if isStored := l.offsets.last.After(f.passedAt) && !l.open.staged; isStored { // a stop need not wait for the poll
 		l.Gate.Done(1)
 		defer l.Gate.Join()
 	}

@@ -37,12 +37,14 @@ func (f *heldFlow) reset(from map[kafka.TopicPartition]int64) {
 }
 
 // isEarly reports whether the normal reading has yet to pass a message.
-func (f *heldFlow) isEarly(m *kafka.Fetched) bool { return m.Offset >= f.l.done[partitionOf(m)] }
+func (f *heldFlow) isEarly(m *kafka.Fetched) bool {
+	return m.Offset >= f.l.offsets.done[partitionOf(m)]
+}
 
 // unread returns the number of offsets between the catch-up's reader and the normal reading.
 func (f *heldFlow) unread() (n int64) {
 	for tp, offset := range f.read {
-		n += max(0, f.l.done[tp]-offset)
+		n += max(0, f.l.offsets.done[tp]-offset)
 	}
 	return n
 }

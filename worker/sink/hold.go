@@ -163,7 +163,7 @@ type offsetMarker interface{ MarksOffsets() }
 // hasVirtualPartitions reports whether the sink needs ascending offsets in each partition.
 func (l *loop) hasVirtualPartitions() bool {
 	_, marks := l.task.(offsetMarker)
-	return l.own != nil || marks
+	return l.offsets.own != nil || marks
 }
 
 // partitionFor returns the partition in which the sink gets a message that is not skipped.
@@ -228,8 +228,8 @@ func (l *loop) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause er
 	if l.catching { // it stores its holds when its records are durable
 		return nil
 	}
-	l.tables.report(l.durable) // the rest of the batch may take long
-	return l.tables.save(ctx)  // I2: before the offset moves past the message
+	l.tables.report(l.offsets.durable) // the rest of the batch may take long
+	return l.tables.save(ctx)          // I2: before the offset moves past the message
 }
 
 // causeText returns an error's text for notes and the status.

@@ -65,7 +65,7 @@ const (
 
 // poll waits for messages until the task's other work is due.
 func (l *loop) poll(ctx context.Context) ([]kafka.Fetched, error) {
-	hasWork := len(l.held) > 0 || len(l.tables.holding) > 0 || len(l.tables.syncs) > 0
+	hasWork := len(l.offsets.held) > 0 || len(l.tables.holding) > 0 || len(l.tables.syncs) > 0
 	hasRetryTimers := l.courier != nil || l.transactions != nil
 	if hasWork || hasRetryTimers || l.reader.timeouts < restTimeouts {
 		return l.reader.poll(ctx, commitEvery)

@@ -38,7 +38,7 @@ type retriedRow struct {
 func (r *keyRetry) run(ctx context.Context) error {
 	l := r.l
 	// A change that leaves its key must never come again in the normal reading.
-	if err := l.commit(ctx); err != nil {
+	if err := l.offsets.commit(ctx); err != nil {
 		return err
 	}
 	if err := r.resolveAttempts(ctx); err != nil {
@@ -69,7 +69,7 @@ func (r *keyRetry) run(ctx context.Context) error {
 
 // storedOffset returns the target's offset in a virtual partition.
 func (r *keyRetry) storedOffset(ctx context.Context, tp kafka.TopicPartition) (int64, error) {
-	stored, err := r.l.targetOffsets(ctx, []kafka.TopicPartition{tp})
+	stored, err := r.l.offsets.targetOffsets(ctx, []kafka.TopicPartition{tp})
 	return stored[tp], err
 }
 
@@ -319,7 +319,7 @@ func (r *keyRetry) attempt(ctx context.Context, decoded *rows, list []retriedRow
 // notePartition notes where a Durable sink gets some rows.
 func (r *keyRetry) notePartition(list []retriedRow, partition int32) {
 	for _, row := range list {
-		if i, found := row.key.Find(row.at); found && r.l.own != nil {
+		if i, found := row.key.Find(row.at); found && r.l.offsets.own != nil {
 			row.key.Changes[i].Partition = partition
 			r.l.tables.parked.touch(row.key)
 		}

@@ -17,40 +17,40 @@ import (
 const finishWithin = 3 * time.Second
 
 // begin tells a Looper where it begins, and takes over what its target knows better.
-func (l *loop) begin(ctx context.Context) error {
-	task, ok := l.task.(connectors.Looper)
+func (k *offsetKeeper) begin(ctx context.Context, refuse func(context.Context, record.Record, string, error) error) error {
+	task, ok := k.task.(connectors.Looper)
 	if !ok {
 		return nil
 	}
 	from := map[connectors.TopicPartition]int64{}
-	for tp, o := range l.done {
+	for tp, o := range k.done {
 		from[connectors.TopicPartition(tp)] = o
 	}
-	leave := l.Live.Call(runner.WaitOpen)
-	own, err := task.Begin(ctx, connectors.Input{From: from, Refuse: l.refuse})
+	leave := k.Live.Call(runner.WaitOpen)
+	own, err := task.Begin(ctx, connectors.Input{From: from, Refuse: refuse})
 	leave()
 	if err != nil {
 		return err
 	}
-	l.done = maps.Clone(l.done)
+	k.done = maps.Clone(k.done)
 	for tp, o := range own {
-		l.done[kafka.TopicPartition(tp)] = o
+		k.done[kafka.TopicPartition(tp)] = o
 	}
 	return nil
 }
 
 // finish lets a Looper end in good order, so that the next owner does not repeat what is durable.
-func (l *loop) finish(ctx context.Context) {
-	task, ok := l.task.(connectors.Looper)
+func (k *offsetKeeper) finish(ctx context.Context) {
+	task, ok := k.task.(connectors.Looper)
 	if !ok {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWithin)
 	defer cancel()
-	defer l.Live.Call(runner.WaitClose)()
+	defer k.Live.Call(runner.WaitClose)()
 	for tp, o := range task.End(ctx) {
-		l.done[kafka.TopicPartition(tp)] = max(l.done[kafka.TopicPartition(tp)], o)
-		delete(l.held, tp)
+		k.done[kafka.TopicPartition(tp)] = max(k.done[kafka.TopicPartition(tp)], o)
+		delete(k.held, tp)
 	}
 }
 

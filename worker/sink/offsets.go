@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -115,86 +117,169 @@ func storedOffsets(
 	return stored, own, nil
 }
 
+// offsetKeeper knows how far the target is, and stores that in the consumer group. It belongs to the
+// loop's goroutine; only keep and changedOutside run beside it.
+type offsetKeeper struct {
+	runner.Deps
+	task   connectors.SinkTask
+	admin  *kafka.Admin
+	tables *catalog
+	joins  bool // the task is a connectors.Member and stores the group's offsets itself
+	// addNotes, if set, completes the offsets that a commit is about to store.
+	addNotes func(fresh map[kafka.TopicPartition]kafka.Committed)
+
+	held   map[connectors.TopicPartition]int64 // what a Gatherer has put and not made durable
+	own    map[kafka.TopicPartition]int64      // the offsets that the target itself keeps; nil: none
+	noted  map[kafka.TopicPartition]int64      // those that the group's notes have
+	first  map[kafka.TopicPartition]int64      // what held had at the last commit
+	done   map[kafka.TopicPartition]int64
+	stored map[kafka.TopicPartition]int64
+	last   time.Time
+
+	storing sync.Mutex // guards: renewed, and the group's offsets from their reading to their writing
+	renewed time.Time
+}
+
+// newOffsetKeeper starts at the offsets from. own has the target's offsets, or is nil.
+func newOffsetKeeper(
+	d runner.Deps, task connectors.SinkTask, admin *kafka.Admin, tables *catalog,
+	from, own map[kafka.TopicPartition]int64,
+) *offsetKeeper {
+	return &offsetKeeper{
+		Deps: d, task: task, admin: admin, tables: tables, own: own, noted: maps.Clone(own), done: from,
+		first: map[kafka.TopicPartition]int64{}, stored: map[kafka.TopicPartition]int64{}, renewed: time.Now(),
+	}
+}
+
 // commit stores the group's offsets of what was flushed (I2), also in the middle of what was polled.
-func (l *loop) commit(ctx context.Context) error {
-	if l.last = time.Now(); l.joins {
+func (k *offsetKeeper) commit(ctx context.Context) error {
+	k.last = time.Now()
+	if k.joins {
 		return nil
 	}
-	l.storing.Lock()
-	defer l.storing.Unlock()
+	k.storing.Lock()
+	defer k.storing.Unlock()
 	fresh := map[kafka.TopicPartition]kafka.Committed{}
-	renew := time.Since(l.renewed) >= renewEvery
-	for tp := range l.done {
-		o := l.durable(tp)
-		if t := l.tables.byName[tableKey{tp: tp}]; t != nil && t.openHold() != nil { // a suspended plain partition
+	renew := time.Since(k.renewed) >= renewEvery
+	for tp := range k.done {
+		o := k.durable(tp)
+		if t := k.tables.byName[tableKey{tp: tp}]; t != nil && t.openHold() != nil { // a suspended plain partition
 			o = min(o, t.openHold().Next)
 		}
-		if was, ok := l.stored[tp]; renew || was != o || !ok && l.own != nil {
+		if was, ok := k.stored[tp]; renew || was != o || !ok && k.own != nil {
 			c := kafka.Committed{Offset: o}
-			first, gathered := l.held[connectors.TopicPartition(tp)]
-			own, ok := l.own[tp]
-			switch was, before := l.first[tp]; {
+			first, gathered := k.held[connectors.TopicPartition(tp)]
+			own, ok := k.own[tp]
+			switch was, before := k.first[tp]; {
 			case gathered && before && was != first:
-				delete(l.noted, tp) // some of it is durable, and what the target says by now is its matter
+				delete(k.noted, tp) // some of it is durable, and what the target says by now is its matter
 			case !gathered && ok:
-				l.noted[tp] = own
+				k.noted[tp] = own
 			}
-			if delete(l.first, tp); gathered {
-				l.first[tp] = first
+			if delete(k.first, tp); gathered {
+				k.first[tp] = first
 			}
-			if own, ok := l.noted[tp]; ok {
+			if own, ok := k.noted[tp]; ok {
 				c.Note = strconv.FormatInt(own, 10)
 			}
 			fresh[tp] = c
 		}
 	}
-	l.transactions.addNotes(fresh)
+	if k.addNotes != nil {
+		k.addNotes(fresh)
+	}
 	if len(fresh) == 0 {
 		return nil
 	}
-	if err := l.Lease.Check(); err != nil {
+	if err := k.Lease.Check(); err != nil {
 		return connectors.Retriable(err)
 	}
-	defer l.Live.Enter(runner.WaitBroker)()
+	defer k.Live.Enter(runner.WaitBroker)()
 	bounded, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	if err := l.admin.CommitGroup(bounded, l.Settings.Group, fresh); err != nil {
+	if err := k.admin.CommitGroup(bounded, k.Settings.Group, fresh); err != nil {
 		return err
 	}
 	for tp, c := range fresh {
-		l.stored[tp] = c.Offset
+		k.stored[tp] = c.Offset
 	}
 	if renew {
-		l.renewed = time.Now()
+		k.renewed = time.Now()
 	}
 	return nil
 }
 
 // keep renews the group's offsets while run is busy: retries in place can take longer than Kafka keeps the offsets.
-func (l *loop) keep(ctx context.Context, mine []kafka.TopicPartition) error {
+func (k *offsetKeeper) keep(ctx context.Context, mine []kafka.TopicPartition) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(renewEvery):
 		}
-		if err := l.renew(ctx, mine); err != nil && ctx.Err() == nil {
-			l.Logger.Warn("cannot renew the group's offsets; Kafka deletes them after offsets.retention.minutes", "err", err)
+		if err := k.renew(ctx, mine); err != nil && ctx.Err() == nil {
+			k.Logger.Warn("cannot renew the group's offsets; Kafka deletes them after offsets.retention.minutes", "err", err)
 		}
 	}
 }
 
-func (l *loop) renew(ctx context.Context, mine []kafka.TopicPartition) error {
-	l.storing.Lock()
-	defer l.storing.Unlock()
-	if time.Since(l.renewed) < 2*renewEvery {
+func (k *offsetKeeper) renew(ctx context.Context, mine []kafka.TopicPartition) error {
+	k.storing.Lock()
+	defer k.storing.Unlock()
+	if time.Since(k.renewed) < 2*renewEvery {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	err := l.RenewOf(ctx, l.admin, mine)
+	err := k.RenewOf(ctx, k.admin, mine)
 	if err == nil {
-		l.renewed = time.Now()
+		k.renewed = time.Now()
 	}
 	return err
+}
+
+// durable returns the offset before which the target has committed all records that are not held back.
+func (k *offsetKeeper) durable(tp kafka.TopicPartition) int64 {
+	if first, ok := k.held[connectors.TopicPartition(tp)]; ok {
+		return min(first, k.done[tp])
+	}
+	return k.done[tp]
+}
+
+// restartOffset returns the lowest offset at which the next task can start.
+func (k *offsetKeeper) restartOffset(tp kafka.TopicPartition) int64 {
+	k.storing.Lock()
+	defer k.storing.Unlock()
+	if own, ok := k.own[tp]; ok {
+		return min(own, k.stored[tp])
+	}
+	return k.stored[tp]
+}
+
+// targetOffsets returns the offsets that a Durable sink has stored. Other sinks have none.
+func (k *offsetKeeper) targetOffsets(
+	ctx context.Context, of []kafka.TopicPartition,
+) (map[kafka.TopicPartition]int64, error) {
+	out := map[kafka.TopicPartition]int64{}
+	durable, ok := k.task.(connectors.Durable)
+	if !ok || len(of) == 0 {
+		return out, nil
+	}
+	ask := make([]connectors.TopicPartition, len(of))
+	for i, tp := range of {
+		ask[i] = connectors.TopicPartition(tp)
+	}
+	defer k.Live.Call(runner.WaitFlush)()
+	kept, err := durable.Offsets(ctx, ask)
+	if code, _ := connectors.CodeOf(err); code == connectors.CodeRecordsLost {
+		return nil, err
+	} else if err != nil {
+		return nil, fmt.Errorf("cannot read the offsets stored in the target: %w", err)
+	}
+	for _, tp := range of {
+		if o, ok := kept[connectors.TopicPartition(tp)]; ok {
+			out[tp] = o
+		}
+	}
+	return out, nil
 }

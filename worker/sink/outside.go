@@ -11,12 +11,12 @@ var outsideEvery = runner.OutsideEvery
 
 // changedOutside forgets what the task has stored where the group has something else, so that the next commit stores
 // it again, and returns the differences.
-func (l *loop) changedOutside(ctx context.Context) ([]string, error) {
-	l.storing.Lock()
-	defer l.storing.Unlock()
-	now, err := l.admin.GroupCommitted(ctx, l.Settings.Group)
+func (k *offsetKeeper) changedOutside(ctx context.Context) ([]string, error) {
+	k.storing.Lock()
+	defer k.storing.Unlock()
+	now, err := k.admin.GroupCommitted(ctx, k.Settings.Group)
 	if err != nil {
 		return nil, err
 	}
-	return runner.ChangedOutside(l.stored, now), nil
+	return runner.ChangedOutside(k.stored, now), nil
 }

@@ -36,8 +36,8 @@ func (l *loop) putAll(ctx context.Context, in *input) error {
 			return err
 		}
 		at += n
-		if at < len(in.msgs) && !l.catching && time.Since(l.last) >= time.Second {
-			if err := l.commit(ctx); err != nil {
+		if at < len(in.msgs) && !l.catching && time.Since(l.offsets.last) >= time.Second {
+			if err := l.offsets.commit(ctx); err != nil {
 				return err
 			}
 		}
@@ -245,9 +245,9 @@ func (l *loop) retry(ctx context.Context, call func() error) error {
 // taken notes that the target has got messages, whose offsets a Durable one stores.
 func (l *loop) taken(msgs []kafka.Fetched) {
 	if !l.catching {
-		if advance(l.open.own, msgs); !l.open.staged && l.own != nil {
+		if advance(l.open.own, msgs); !l.open.staged && l.offsets.own != nil {
 			for tp, o := range l.open.own {
-				l.own[tp] = max(l.own[tp], o)
+				l.offsets.own[tp] = max(l.offsets.own[tp], o)
 			}
 		}
 		return
@@ -256,8 +256,8 @@ func (l *loop) taken(msgs []kafka.Fetched) {
 		m, t := &msgs[i], l.tables.tableOf(&msgs[i])
 		h := t.openHold()
 		h.Next, h.Written, h.SinceMS, l.caught = m.Offset+1, m.Offset+1, m.TimestampMS, true
-		if l.tables.touch(t); t.Name == "" && l.own != nil {
-			l.own[t.tp] = h.Next
+		if l.tables.touch(t); t.Name == "" && l.offsets.own != nil {
+			l.offsets.own[t.tp] = h.Next
 		}
 	}
 }
@@ -268,7 +268,7 @@ func (l *loop) passed(msgs []kafka.Fetched) {
 	if l.catching {
 		return
 	}
-	if len(l.held) > 0 {
+	if len(l.offsets.held) > 0 {
 		l.gathered.add(msgs, time.Now())
 	} else {
 		l.gathered = gatheredLoad{}
@@ -287,7 +287,7 @@ func (l *loop) passed(msgs []kafka.Fetched) {
 		return
 	}
 	for tp, o := range l.open.done {
-		l.done[tp] = max(l.done[tp], o)
+		l.offsets.done[tp] = max(l.offsets.done[tp], o)
 		l.Progress.Used(tp.Topic)
 	}
 	l.Progress.Delay.Observe(delay.Written, l.open.changes, time.Now())
@@ -295,7 +295,7 @@ func (l *loop) passed(msgs []kafka.Fetched) {
 	l.Progress.Committed(l.open.msgs, l.open.bytes)
 	l.open.reset()
 	maps.DeleteFunc(l.rejected, func(at recordPlace, _ bool) bool {
-		return at.offset < l.done[kafka.TopicPartition{Topic: at.topic, Partition: at.partition}]
+		return at.offset < l.offsets.done[kafka.TopicPartition{Topic: at.topic, Partition: at.partition}]
 	})
 }
 
@@ -342,7 +342,7 @@ func (l *loop) flush(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if h, ok := l.task.(connectors.Gatherer); ok {
-		l.held = h.Held()
+		l.offsets.held = h.Held()
 	}
 	return nil
 }

@@ -142,9 +142,9 @@ func (r *retrier) isDue(k *parkedKey, now time.Time) bool {
 // passedOffset returns the offset before which no reading will meet a table's messages again.
 func (r *retrier) passedOffset(t *table) int64 {
 	if h := t.openHold(); h != nil {
-		return min(h.Next, r.l.done[t.tp])
+		return min(h.Next, r.l.offsets.done[t.tp])
 	}
-	return r.l.done[t.tp]
+	return r.l.offsets.done[t.tp]
 }
 
 // turn runs the retries that are due. busy says that the normal reading has more input.

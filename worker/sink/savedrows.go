@@ -186,7 +186,7 @@ func (l *loop) tendSavedRows(ctx context.Context) error {
 	if earlier := l.tables.earlier; !s.isRestored && earlier.loaded.Load() {
 		s.restore(earlier.found)
 	}
-	if l.open.staged || l.within || len(l.done) == 0 {
+	if l.open.staged || l.within || len(l.offsets.done) == 0 {
 		return nil
 	}
 	request, isDue := s.next(len(l.tables.syncs) > 0)
@@ -222,12 +222,12 @@ func (l *loop) passRequest(ctx context.Context, r guard.Request) (err error) {
 	if err := l.spreading.requireSingleTask(ctx); err != nil {
 		return err
 	}
-	tp := slices.MinFunc(slices.Collect(maps.Keys(l.done)), func(a, b kafka.TopicPartition) int {
+	tp := slices.MinFunc(slices.Collect(maps.Keys(l.offsets.done)), func(a, b kafka.TopicPartition) int {
 		return cmp.Compare(a.Topic, b.Topic)
 	})
 	text, _ := json.Marshal(r) // it has only text and numbers
 	event := connectors.TableEvent{Kind: connectors.SavedRowsRequest, Request: string(text), Stream: true}
-	sample := &record.Record{Topic: tp.Topic, Partition: tp.Partition, Offset: l.done[tp]}
+	sample := &record.Record{Topic: tp.Topic, Partition: tp.Partition, Offset: l.offsets.done[tp]}
 	defer l.Live.Call(runner.WaitFlush)()
 	for range requestAttempts {
 		if err := l.Lease.Check(); err != nil {

@@ -112,7 +112,7 @@ func (c *catalog) isInFirstLoad() bool {
 // offer then stays behind, and helpers stop at the next event.
 func (l *loop) offerLoad(ctx context.Context) error {
 	s, t := &l.sharing, l.tables
-	if s.sharer == nil || l.open.staged || l.done[s.tp] == s.offered || len(t.holding)+len(t.paused) > 0 {
+	if s.sharer == nil || l.open.staged || l.offsets.done[s.tp] == s.offered || len(t.holding)+len(t.paused) > 0 {
 		return nil
 	}
 	if !l.flow.isEmpty() { // task 0 has not taken the blocks of these messages
@@ -123,7 +123,7 @@ func (l *loop) offerLoad(ctx context.Context) error {
 	}
 	defer l.Live.Call(runner.WaitFlush)()
 	if t.isInFirstLoad() {
-		s.offered = l.done[s.tp]
+		s.offered = l.offsets.done[s.tp]
 		return s.sharer.OfferLoad(ctx, connectors.TopicPartition(s.tp), s.offered, s.size.blockOf(s.offered))
 	}
 	if s.offered == 0 {

@@ -20,7 +20,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -149,11 +148,12 @@ func Run(
 	defer undo()
 	l := &loop{
 		Deps: d, task: task, function: inline, admin: admin, backlog: runner.NewBacklog(d.Progress),
-		reader: reader{deps: d, sequencer: &sequencer{}}, own: own, noted: maps.Clone(own),
-		first: map[kafka.TopicPartition]int64{}, done: from, stored: map[kafka.TopicPartition]int64{},
-		failed: map[place]bool{}, renewed: time.Now(), changed: make(chan struct{}), joins: joins, findings: findings,
-		rejected: map[recordPlace]bool{}, tables: newCatalog(d, task, newStore(findings, from, group)),
+		reader: reader{deps: d, sequencer: &sequencer{}}, changed: make(chan struct{}), findings: findings,
+		failed: map[place]bool{}, rejected: map[recordPlace]bool{},
+		tables: newCatalog(d, task, newStore(findings, from, group)),
 	}
+	l.offsets = newOffsetKeeper(d, task, admin, l.tables, from, own)
+	l.offsets.joins = joins
 	l.decoder = newRowDecoder(d, task, dec, l.tables.selectsMessage)
 	l.saved, l.requests.saved, l.spreading = saved, saved, spreading
 	l.open.reset()
@@ -165,7 +165,7 @@ func Run(
 			return err
 		}
 	}
-	if err := l.begin(ctx); err != nil {
+	if err := l.offsets.begin(ctx, l.refuse); err != nil {
 		return err
 	}
 	if err := l.beginSharing(ctx, mine, hasHelpers); err != nil {
@@ -174,7 +174,7 @@ func Run(
 	if err := l.useTransactions(ctx, group); err != nil {
 		return err
 	}
-	if err := l.reader.seek(ctx, l.done); err != nil {
+	if err := l.reader.seek(ctx, l.offsets.done); err != nil {
 		return err
 	}
 	connected()
@@ -199,9 +199,9 @@ func Run(
 		}
 	}))
 	if !joins { // Kafka keeps the offsets of a group with members
-		g.Go(runner.Guard(d.Logger, func() error { return l.keep(run, mine) }))
+		g.Go(runner.Guard(d.Logger, func() error { return l.offsets.keep(run, mine) }))
 	}
-	g.Go(runner.Guard(d.Logger, func() error { return d.WatchOutside(run, outsideEvery, l.changedOutside) }))
+	g.Go(runner.Guard(d.Logger, func() error { return d.WatchOutside(run, outsideEvery, l.offsets.changedOutside) }))
 	g.Go(runner.Guard(d.Logger, func() error { return d.WatchLag(run, admin, mine, l.backlog) }))
 	g.Go(runner.Guard(d.Logger, func() error { return l.run(run) }))
 	// Other sinks read their notes with the first event.
@@ -212,10 +212,10 @@ func Run(
 	err = g.Wait()
 	// What was flushed last is known to the group, too, so that who looks at the offsets of a stopped connector sees the truth, and a task that has failed at a
 	// record does not write what is before it again with each try.
-	l.finish(ctx)
+	l.offsets.finish(ctx)
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
-	if err := l.commit(last); err != nil {
+	if err := l.offsets.commit(last); err != nil {
 		d.Logger.Debug("last commit of the group's offsets", "err", err)
 	}
 	if _, gathers := task.(connectors.Gatherer); !gathers || !l.catching {
@@ -241,13 +241,13 @@ type loop struct {
 	traces *tracing.Sink // nil while tracing is off
 
 	task     connectors.SinkTask
-	joins    bool         // the task is a connectors.Member and stores the group's offsets itself
 	function *pipe.Inline // nil: there is none
 	decoder  *rowDecoder
 	admin    *kafka.Admin
 	dead     *kafka.Producer // nil until there is a dead letter
 	topics   *runner.Topics  // knows how large one may be
 	backlog  *runner.Backlog
+	offsets  *offsetKeeper
 	findings *tableFindings
 	tables   *catalog
 	requests requests
@@ -282,21 +282,12 @@ type loop struct {
 	now      rows    // of messages that were not decoded ahead
 	later    [2]rows // one that the target works on, and one that lookAhead fills
 
-	records []record.Record                     // those that the target gets
-	from    []kafka.Fetched                     // the message of each record
-	failed  map[place]bool                      // messages of the batch that went to errors.tolerance
-	refused *place                              // the message that ends the task
-	held    map[connectors.TopicPartition]int64 // what a Gatherer has put and not made durable
-	own     map[kafka.TopicPartition]int64      // the offsets that the target itself keeps; nil: none
-	noted   map[kafka.TopicPartition]int64      // those that the group's notes have
-	first   map[kafka.TopicPartition]int64      // what held had at the last commit
-	done    map[kafka.TopicPartition]int64
-	stored  map[kafka.TopicPartition]int64
-	last    time.Time
-	changed chan struct{} // closed when the task is to begin anew with another input
+	records []record.Record // those that the target gets
+	from    []kafka.Fetched // the message of each record
+	failed  map[place]bool  // messages of the batch that went to errors.tolerance
+	refused *place          // the message that ends the task
+	changed chan struct{}   // closed when the task is to begin anew with another input
 
-	storing sync.Mutex // guards: renewed, and the group's offsets from their reading to their writing
-	renewed time.Time
 }
 
 // place is where a message stands.
@@ -326,8 +317,8 @@ func (l *loop) close() {
 }
 
 func (l *loop) run(ctx context.Context) error {
-	if l.own != nil { // before the first put; see runner.Deps.Lost
-		if err := l.commit(ctx); err != nil {
+	if l.offsets.own != nil { // before the first put; see runner.Deps.Lost
+		if err := l.offsets.commit(ctx); err != nil {
 			return err
 		}
 	}
@@ -344,11 +335,11 @@ func (l *loop) run(ctx context.Context) error {
 			if err := l.idle(ctx); err != nil {
 				return err
 			}
-			if err := l.commit(ctx); err != nil {
+			if err := l.offsets.commit(ctx); err != nil {
 				return err
 			}
 			most := renewEvery
-			if len(l.held) > 0 { // what is gathered is finished when it is due, also now
+			if len(l.offsets.held) > 0 { // what is gathered is finished when it is due, also now
 				most = min(most, time.Second)
 			}
 			wait, cancel := context.WithTimeout(ctx, most)
@@ -367,8 +358,8 @@ func (l *loop) run(ctx context.Context) error {
 				return err
 			}
 			busy = l.hasOpenCalls()
-			if time.Since(l.last) >= l.commitAfter(in) || l.Gate.Paused() && !busy {
-				if err := l.commit(ctx); err != nil {
+			if time.Since(l.offsets.last) >= l.commitAfter(in) || l.Gate.Paused() && !busy {
+				if err := l.offsets.commit(ctx); err != nil {
 					return err
 				}
 			}
@@ -379,7 +370,7 @@ func (l *loop) run(ctx context.Context) error {
 
 // noteStored lets the steps forget their results, if the target has committed them all.
 func (l *loop) noteStored() {
-	if !l.open.staged && len(l.held) == 0 && l.outbox().len() == 0 {
+	if !l.open.staged && len(l.offsets.held) == 0 && l.outbox().len() == 0 {
 		l.function.NoteStored()
 	}
 }
@@ -441,10 +432,10 @@ func (l *loop) process(ctx context.Context, in *input) error {
 // commitAfter is how old the group's offsets may be after an input. A target with offsets of its own does not depend
 // on them, so it waits for the broker less often while records flow.
 func (l *loop) commitAfter(in *input) time.Duration {
-	if after, isLoading := l.loadAcks.after(in, l.last); isLoading {
+	if after, isLoading := l.loadAcks.after(in, l.offsets.last); isLoading {
 		return after
 	}
-	if l.own != nil && (len(in.msgs) > 0 || runner.Lag(in.passed) > 0) {
+	if l.offsets.own != nil && (len(in.msgs) > 0 || runner.Lag(in.passed) > 0) {
 		return time.Second
 	}
 	return commitEvery
@@ -470,7 +461,7 @@ func (l *loop) end(ctx context.Context) error {
 	}
 	err := l.idle(ctx)
 	if err == nil {
-		err = l.commit(ctx)
+		err = l.offsets.commit(ctx)
 	}
 	return cmp.Or(err, runner.ErrAgain)
 }
@@ -516,8 +507,8 @@ func (l *loop) settled(in *input) {
 		return
 	}
 	for tp, p := range in.passed {
-		if o, ok := l.done[tp]; ok && in.more == 0 && !l.open.staged {
-			l.done[tp] = max(o, p.Next)
+		if o, ok := l.offsets.done[tp]; ok && in.more == 0 && !l.open.staged {
+			l.offsets.done[tp] = max(o, p.Next)
 		}
 	}
 	if in.awaitsWriter { // the sink has lag, but nothing to do

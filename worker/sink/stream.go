@@ -3,7 +3,6 @@ package sink
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -103,51 +102,17 @@ func (l *loop) rewind(ctx context.Context) error {
 	}
 	l.open.reset()
 	l.within = false
-	kept, err := l.targetOffsets(ctx, slices.Collect(maps.Keys(l.done)))
+	kept, err := l.offsets.targetOffsets(ctx, slices.Collect(maps.Keys(l.offsets.done)))
 	if err != nil {
 		return err
 	}
 	for tp, o := range kept {
-		if o < l.own[tp] {
+		if o < l.offsets.own[tp] {
 			return runner.ErrAgain // the target has lost commits
 		}
-		l.own[tp], l.done[tp] = o, max(l.done[tp], o)
+		l.offsets.own[tp], l.offsets.done[tp] = o, max(l.offsets.done[tp], o)
 	}
-	return l.reader.seek(ctx, l.done)
-}
-
-// targetOffsets returns the offsets that a Durable sink has stored. Other sinks have none.
-func (l *loop) targetOffsets(ctx context.Context, of []kafka.TopicPartition) (map[kafka.TopicPartition]int64, error) {
-	out := map[kafka.TopicPartition]int64{}
-	durable, ok := l.task.(connectors.Durable)
-	if !ok || len(of) == 0 {
-		return out, nil
-	}
-	ask := make([]connectors.TopicPartition, len(of))
-	for i, tp := range of {
-		ask[i] = connectors.TopicPartition(tp)
-	}
-	defer l.Live.Call(runner.WaitFlush)()
-	kept, err := durable.Offsets(ctx, ask)
-	if code, _ := connectors.CodeOf(err); code == connectors.CodeRecordsLost {
-		return nil, err
-	} else if err != nil {
-		return nil, fmt.Errorf("cannot read the offsets stored in the target: %w", err)
-	}
-	for _, tp := range of {
-		if o, ok := kept[connectors.TopicPartition(tp)]; ok {
-			out[tp] = o
-		}
-	}
-	return out, nil
-}
-
-// durable returns the offset before which the target has committed all records that are not held back.
-func (l *loop) durable(tp kafka.TopicPartition) int64 {
-	if first, ok := l.held[connectors.TopicPartition(tp)]; ok {
-		return min(first, l.done[tp])
-	}
-	return l.done[tp]
+	return l.reader.seek(ctx, l.offsets.done)
 }
 
 // mayCatchUp reports whether the normal reading can be interrupted here. A target of events has no
@@ -168,7 +133,7 @@ func (l *loop) tendTables(ctx context.Context, in *input) error {
 	}
 	if l.mayCatchUp() {
 		g, gathers := l.task.(connectors.Gatherer)
-		if gathers && len(l.held) > 0 && (len(t.syncs) > 0 || l.gathered.isDue(t, time.Now())) {
+		if gathers && len(l.offsets.held) > 0 && (len(t.syncs) > 0 || l.gathered.isDue(t, time.Now())) {
 			l.gathered = gatheredLoad{}
 			g.Finish()
 			if err := l.idle(ctx); err != nil {
@@ -192,16 +157,6 @@ func (l *loop) tendTables(ctx context.Context, in *input) error {
 	if err := l.tendSavedRows(ctx); err != nil {
 		return err
 	}
-	t.report(l.durable)
-	return t.tidy(ctx, l.restartOffset)
-}
-
-// restartOffset returns the lowest offset at which the next task can start.
-func (l *loop) restartOffset(tp kafka.TopicPartition) int64 {
-	l.storing.Lock()
-	defer l.storing.Unlock()
-	if own, ok := l.own[tp]; ok {
-		return min(own, l.stored[tp])
-	}
-	return l.stored[tp]
+	t.report(l.offsets.durable)
+	return t.tidy(ctx, l.offsets.restartOffset)
 }

@@ -49,7 +49,7 @@ func (l *loop) deliver(ctx context.Context) error {
 		l.traces.End(l.records, tracing.Interrupted)
 	case err != nil:
 		l.traces.End(l.records, tracing.Failed)
-	case l.open.staged || len(l.held) > 0:
+	case l.open.staged || len(l.offsets.held) > 0:
 		l.traces.End(l.records, tracing.Staged)
 	default:
 		l.traces.End(l.records, tracing.Delivered)

@@ -54,7 +54,7 @@ func (l *loop) useTransactions(ctx context.Context, group map[kafka.TopicPartiti
 		assemblers: map[kafka.TopicPartition]*whole.Assembler{}, storedNotes: map[kafka.TopicPartition]string{},
 	}
 	f.problems = transactionProblems{Deps: l.Deps, queue: &f.queue, limits: steps.Limits}
-	for tp, from := range l.done {
+	for tp, from := range l.offsets.done {
 		earlier, err := f.readBefore(ctx, tp, from)
 		if err != nil {
 			return connectors.Retriable(fmt.Errorf("cannot find the first transaction in topic %s: %w", tp.Topic, err))
@@ -63,6 +63,7 @@ func (l *loop) useTransactions(ctx context.Context, group map[kafka.TopicPartiti
 		f.queue.AddStream(f.assemblers[tp], whole.ParseProgress(from, group[tp].Note))
 	}
 	l.transactions, l.reader.sequencer, l.requests.keepsActions = f, nil, true
+	l.offsets.addNotes = f.addNotes
 	return nil
 }
 
@@ -132,7 +133,7 @@ func (f *transactionFlow) turn(ctx context.Context) (*input, error) {
 	}
 	changes, oldestMS := f.queue.Sweep()
 	for tp := range f.assemblers {
-		l.done[tp] = f.queue.Progress(tp.Topic).Offset
+		l.offsets.done[tp] = f.queue.Progress(tp.Topic).Offset
 	}
 	if f.read.passed != nil {
 		l.backlog.WaitsSince(oldestMS)
@@ -323,9 +324,6 @@ func (f *transactionFlow) collect(ctx context.Context, wait time.Duration) error
 // addNotes completes the offsets that the task is about to store. A failure to store them ends
 // the task.
 func (f *transactionFlow) addNotes(fresh map[kafka.TopicPartition]kafka.Committed) {
-	if f == nil {
-		return
-	}
 	for tp := range f.assemblers {
 		p := f.queue.Progress(tp.Topic)
 		_, hasMoved := fresh[tp]
