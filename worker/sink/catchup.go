@@ -36,18 +36,17 @@ type catcher struct {
 	behind *reader
 	// heldFlow is nil unless the sink runs a user's function.
 	heldFlow *heldFlow
-	// catching is true while the sink gets the records of a catch-up. caught is true if it has got some in this turn.
-	catching, caught bool
-	retries          int
-	retryAt, turnAt  time.Time
+	// caught is true if the sink has got records of the catch-up in this turn.
+	caught bool
+	turnAt time.Time
 	// portion limits the inputs of a sender's catch-up.
 	portion portion
 }
 
 // catchUp gives the held tables their turn if it is due. busy says that the normal reading has more input.
 func (l *loop) catchUp(ctx context.Context, busy bool) error {
-	if l.behind == nil && len(l.tables.holding) > 0 && time.Now().After(l.retryAt) {
-		l.retryAt = time.Now().Add(retryDelay.Delay(l.retries))
+	if l.behind == nil && len(l.tables.holding) > 0 && time.Now().After(l.holder.retryAt) {
+		l.holder.retryAt = time.Now().Add(retryDelay.Delay(l.holder.retries))
 		if err := l.beginCatchUp(ctx); err != nil {
 			return err
 		}
@@ -59,7 +58,8 @@ func (l *loop) catchUp(ctx context.Context, busy bool) error {
 	if _, gathers := l.task.(connectors.Gatherer); gathers {
 		turn = gathererTurn
 	}
-	l.catching, l.caught = true, false // catching stays set after an error: the holds may be ahead of the target then
+	// catching stays set after an error: the holds may be ahead of the target then.
+	l.holder.catching, l.caught = true, false
 	more := true
 	for yields := l.Gate.Paused() && !l.heldFlow.isBusy(); more && !yields; {
 		var err error
@@ -77,14 +77,14 @@ func (l *loop) catchUp(ctx context.Context, busy bool) error {
 		if err := l.finishGathered(ctx); err != nil {
 			return err
 		}
-		l.retries = 0
+		l.holder.retries = 0
 	}
-	l.catching, l.turnAt = false, time.Now().Add(time.Since(began))
+	l.holder.catching, l.turnAt = false, time.Now().Add(time.Since(began))
 	if !more {
 		l.heldFlow.reset(nil)
 		l.behind.close()
-		l.behind, l.retryAt = nil, time.Now().Add(retryDelay.Delay(l.retries))
-		l.retries++
+		l.behind, l.holder.retryAt = nil, time.Now().Add(retryDelay.Delay(l.holder.retries))
+		l.holder.retries++
 	}
 	return l.tables.save(ctx)
 }
@@ -112,7 +112,7 @@ func (l *loop) beginCatchUp(ctx context.Context) error {
 		}
 	}
 	if len(from) == 0 {
-		l.retries++
+		l.holder.retries++
 		return nil
 	}
 	// The records before a hold must never come again after those of its catch-up (I4).
@@ -228,7 +228,7 @@ func (l *loop) readHeld(ctx context.Context) (wanted *input, reached map[kafka.T
 		m := &in.msgs[i]
 		t := l.tables.tableOf(m)
 		isRename := t != nil && tableevent.Is(m) && t.Formers[m.Offset] != ""
-		if isRename || !l.skips(t, m.Offset) {
+		if isRename || !l.holder.skips(t, m.Offset) {
 			wanted.msgs = append(wanted.msgs, *m)
 		}
 	}

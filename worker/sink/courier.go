@@ -69,8 +69,10 @@ func (c *courier) write(ctx context.Context, r *rows, first, end int) error {
 		if err != nil {
 			return err
 		}
-		isRetry := l.catching && slices.ContainsFunc(picked, func(i int) bool { return l.hasFailedAt(&r.from[i]) })
-		blames, err := c.put(ctx, r, picked, l.partitionFor, isRetry)
+		isRetry := l.holder.catching && slices.ContainsFunc(picked, func(i int) bool {
+			return l.holder.hasFailedAt(&r.from[i])
+		})
+		blames, err := c.put(ctx, r, picked, l.holder.partitionFor, isRetry)
 		if err != nil {
 			return err
 		}
@@ -139,9 +141,9 @@ func (c *courier) admit(ctx context.Context, r *rows, i int) (bool, error) {
 	switch {
 	case t == nil:
 		return !state.isDone, nil
-	case state.isDone && l.skips(t, m.Offset):
+	case state.isDone && l.holder.skips(t, m.Offset):
 		return false, c.settle(r, i)
-	case state.isDone, l.skips(t, m.Offset):
+	case state.isDone, l.holder.skips(t, m.Offset):
 		return false, nil
 	}
 	for _, h := range t.Holds {
@@ -175,7 +177,7 @@ func (c *courier) settle(r *rows, i int) error {
 func (c *courier) passesParked(ctx context.Context, t *table, r *rows, i int) (bool, error) {
 	lot, m, key := &c.l.tables.parked, &r.from[i], r.states[i].key()
 	if key == nil && lot.hasBefore(t, m.Offset) {
-		return false, c.l.holdBehindParked(ctx, t, m, "a truncation or a change without a key")
+		return false, c.l.holder.holdBehindParked(ctx, t, m, "a truncation or a change without a key")
 	}
 	k := lot.find(t, key)
 	if k == nil {
@@ -188,17 +190,11 @@ func (c *courier) passesParked(ctx context.Context, t *table, r *rows, i int) (b
 	case index == 0:
 		return true, nil
 	case lot.isFull(t, k, m.Offset):
-		return false, c.l.holdBehindParked(ctx, t, m, "a change beyond the limit of parked changes")
+		return false, c.l.holder.holdBehindParked(ctx, t, m, "a change beyond the limit of parked changes")
 	}
 	lot.add(t, key, at)
 	c.mustSave = true
 	return false, nil
-}
-
-// holdBehindParked holds a table at a message that must not overtake its parked changes.
-func (l *loop) holdBehindParked(ctx context.Context, t *table, m *kafka.Fetched, what string) error {
-	cause := fmt.Errorf("%s waits for the table's parked rows", what)
-	return l.suspend(ctx, t, m, connectors.WithCode(cause, connectors.CodeRowsParked, ""))
 }
 
 // reject decides about a record that has failed.
@@ -209,19 +205,19 @@ func (c *courier) reject(ctx context.Context, r *rows, b blame) error {
 		return c.tolerate(ctx, r, b)
 	}
 	failure := c.describe(t, r, b)
-	if l.mustSkip(m, failure.row) {
+	if l.holder.mustSkip(m, failure.row) {
 		r.states[b.index].isDone = true
-		l.noteSkip(t.Name, failure)
+		l.holder.noteSkip(t.Name, failure)
 		return nil
 	}
-	if isSuspect(b.err) && !l.hasFailedAt(m) {
+	if isSuspect(b.err) && !l.holder.hasFailedAt(m) {
 		c.suspects++
 	}
 	lot := &l.tables.parked
 	isOutage := isSuspect(b.err) && c.suspects > suspectsMax
 	canPark := l.Settings.ParkRows && key != nil && !isOutage
 	if !canPark || lot.isFull(t, lot.find(t, key), m.Offset) {
-		return l.suspend(ctx, t, m, failure)
+		return l.holder.suspend(ctx, t, m, failure)
 	}
 	at, err := c.rows.place(r, b.index)
 	if err == nil {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/convert"
-	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/worker/pipe"
@@ -59,32 +58,15 @@ func (l *loop) useFlow(ctx context.Context, steps *pipe.Options) {
 	l.flow = &flow{l: l, queue: l.newCallQueue(kept)}
 	if sends {
 		l.flow.outbox = newOutbox(ctx, l, task)
-		l.flow.queue.leavesOut = l.senderLeavesOut
+		l.flow.queue.leavesOut = l.holder.senderLeavesOut
 	} else {
 		l.heldFlow = &heldFlow{l: l, queue: l.newCallQueue(kept)}
-		l.function.TrackRows(l.settledRowsOf)
+		l.function.TrackRows(l.holder.settledRowsOf)
 	}
 }
 
 func hasProgram(steps *pipe.Options) bool {
 	return steps != nil && (steps.Program || hasProgram(steps.Then))
-}
-
-// senderLeavesOut is leavesOut for a sender. A held table can catch up while its rows are in the outbox,
-// so they pass the steps, unless a step is the cause of the hold.
-func (l *loop) senderLeavesOut(m *kafka.Fetched) bool {
-	if !l.leavesOut(m) {
-		return false
-	}
-	if !l.tables.selectsMessage(m) || l.tables.ignores(m) {
-		return true
-	}
-	h := l.tables.tableOf(m).openHold()
-	if h == nil || h.Cause == "" || !contracts.WaitsForStep(h.Code) {
-		return false
-	}
-	h.leftOutEnd = max(h.leftOutEnd, m.Offset+1)
-	return true
 }
 
 // outbox returns nil unless the task is a sender.
@@ -97,7 +79,7 @@ func (l *loop) outbox() *outbox {
 
 func (l *loop) newCallQueue(kept *keptCalls) *callQueue {
 	_, stages := l.task.(connectors.Stager)
-	q := &callQueue{leavesOut: l.leavesOut, whole: stages, kept: kept, keptOpen: map[int]*keptCall{}}
+	q := &callQueue{leavesOut: l.holder.leavesOut, whole: stages, kept: kept, keptOpen: map[int]*keptCall{}}
 	if l.function != nil {
 		q.window = l.function.NewWindow()
 	}

@@ -11,21 +11,21 @@ type heldCount struct {
 }
 
 // countHeld counts the messages that the normal reading has left to a hold, or that a catch-up has passed.
-func (l *loop) countHeld(msgs []kafka.Fetched) {
-	for i := 0; i < len(msgs) && len(l.tables.holding) > 0; i++ {
+func (hr *holder) countHeld(msgs []kafka.Fetched) {
+	for i := 0; i < len(msgs) && len(hr.tables.holding) > 0; i++ {
 		m := &msgs[i]
-		t := l.tables.tableOf(m)
+		t := hr.tables.tableOf(m)
 		if t == nil || t.openHold() == nil || m.Value == nil {
 			continue
 		}
 		h := t.openHold()
 		switch count := &h.count; {
-		case !l.catching && m.Offset >= max(h.Next, count.to):
+		case !hr.catching && m.Offset >= max(h.Next, count.to):
 			if count.changes == 0 {
 				count.from = m.Offset
 			}
-			count.changes, count.to, l.tables.stale = count.changes+int64(rowsIn(m)), m.Offset+1, true
-		case l.catching && m.Offset >= count.from && m.Offset < min(h.Next, count.to):
+			count.changes, count.to, hr.tables.stale = count.changes+int64(rowsIn(m)), m.Offset+1, true
+		case hr.catching && m.Offset >= count.from && m.Offset < min(h.Next, count.to):
 			count.changes, count.from = count.changes-int64(rowsIn(m)), m.Offset+1
 		}
 	}

@@ -52,7 +52,7 @@ func (f *heldFlow) unread() (n int64) {
 // isRetrying reports whether the catch-up waits for a message that has failed before.
 func (f *heldFlow) isRetrying() bool {
 	q := f.queue
-	return q.cursor < len(q.msgs) && f.l.hasFailedAt(&q.msgs[q.cursor])
+	return q.cursor < len(q.msgs) && f.l.holder.hasFailedAt(&q.msgs[q.cursor])
 }
 
 // backlog estimates the messages that more instances of the function could work on.
@@ -99,7 +99,7 @@ func (f *heldFlow) advance(ctx context.Context, turn time.Duration) (more, yield
 	if err := l.flow.queue.collect(ctx, 0); err != nil { // it may have kept calls that are still open
 		return false, true, err
 	}
-	if _, err := l.feed(ctx, q, callLimits{isEarly: f.isEarly, isLast: l.hasFailedAt}); err != nil {
+	if _, err := l.feed(ctx, q, callLimits{isEarly: f.isEarly, isLast: l.holder.hasFailedAt}); err != nil {
 		return false, true, err
 	}
 	var wait time.Duration

@@ -1,17 +1,12 @@
 package sink
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
-	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/worker/pipe"
 )
 
 // hold takes a table out of the task's normal reading, from one offset on. A catch-up delivers these records instead.
@@ -114,172 +109,17 @@ func (c *catalog) freePartition() int32 {
 	return free
 }
 
-// skips reports whether the present reading, the normal one or a catch-up, leaves out a table's message. t may be nil.
-func (l *loop) skips(t *table, offset int64) bool {
-	if t == nil {
-		return l.catching
-	}
-	if !l.catching {
-		return t.withholds(offset)
-	}
-	h := t.openHold()
-	return h == nil || offset < h.Next || offset >= h.stop
-}
-
-func (l *loop) skipsMessage(m *kafka.Fetched) bool {
-	return l.tables.ignores(m) || len(l.tables.holding) > 0 && l.skips(l.tables.tableOf(m), m.Offset)
-}
-
-// skipsAny reports whether the sink may have to leave out some messages, which can be repeated.
-func (l *loop) skipsAny(msgs []kafka.Fetched) bool {
-	for i := 0; i < len(msgs) && len(l.tables.holding) == 0; i++ {
-		if (i == 0 || placeOf(msgs[i]) != placeOf(msgs[i-1])) && l.tables.ignores(&msgs[i]) {
-			return true
-		}
-	}
-	return len(l.tables.holding) > 0
-}
-
-// untilFailed returns the number of messages up to one at which a held table has failed before. If a
-// step fails there again, it does not get the table's later messages.
-func (l *loop) untilFailed(msgs []kafka.Fetched) int {
-	for i := 0; i < len(msgs) && l.catching && l.function != nil; i++ {
-		if l.hasFailedAt(&msgs[i]) {
-			return i + 1
-		}
-	}
-	return len(msgs)
-}
-
-// hasFailedAt reports whether a message of a catch-up is the cause of its table's hold.
-func (l *loop) hasFailedAt(m *kafka.Fetched) bool {
-	h := l.tables.tableOf(m).openHold()
-	return h != nil && h.Cause != "" && h.Failed == m.Offset
-}
-
-// offsetMarker is a sink that is not Durable, but skips the records before its highest offset.
-type offsetMarker interface{ MarksOffsets() }
-
-// hasVirtualPartitions reports whether the sink needs ascending offsets in each partition.
-func (l *loop) hasVirtualPartitions() bool {
-	_, marks := l.task.(offsetMarker)
-	return l.offsets.own != nil || marks
-}
-
-// partitionFor returns the partition in which the sink gets a message that is not skipped.
-func (l *loop) partitionFor(m *kafka.Fetched) int32 {
-	if l.catching && l.hasVirtualPartitions() && isStream(m) {
-		return l.tables.tableOf(m).openHold().Partition
-	}
-	return m.Partition
-}
-
 // withhold removes the records that the target must not get from the batch. The rows stay as they are.
 func (l *loop) withhold() {
-	if len(l.rejected) == 0 && !l.skipsAny(l.from) {
+	if len(l.rejected) == 0 && !l.holder.skipsAny(l.from) {
 		return
 	}
 	records, from := make([]record.Record, 0, len(l.records)), make([]kafka.Fetched, 0, len(l.from))
 	for i, r := range l.records {
-		if m := &l.from[i]; !l.skipsMessage(m) && !l.rejected[recordPlace{placeOf(*m), r.Nth}] {
-			r.Partition = l.partitionFor(m)
+		if m := &l.from[i]; !l.holder.skipsMessage(m) && !l.rejected[recordPlace{placeOf(*m), r.Nth}] {
+			r.Partition = l.holder.partitionFor(m)
 			records, from = append(records, r), append(from, *m)
 		}
 	}
 	l.records, l.from = records, from
-}
-
-// canSuspend reports whether the other tables may continue after an error of a message's table.
-func (l *loop) canSuspend(m *kafka.Fetched) bool {
-	if l.tables.tableOf(m) == nil {
-		return false
-	}
-	if isStream(m) {
-		return l.tables.canHold
-	}
-	return l.Settings.Dead.TolerateAll
-}
-
-// suspend holds a table back from message m on.
-func (l *loop) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause error) error {
-	if l.skips(t, m.Offset) {
-		return nil
-	}
-	h := t.openHold()
-	if l.catching {
-		h.stop, h.obsolete = m.Offset, l.superseded(m) && cmp.Or(l.Config["table.shape"], "mirror") == "mirror"
-		l.tables.holdChanges++
-	} else {
-		h = l.tables.hold(t, m)
-		l.retries, l.retryAt = 0, time.Now().Add(retryDelay.Min)
-	}
-	if b, ok := errors.AsType[*connectors.BlockedError](cause); ok {
-		h.target = b.Table
-	}
-	h.Code, _ = connectors.CodeOf(cause)
-	h.Busy = pipe.IsBusy(cause) || isSuspect(cause)
-	if text := l.causeText(cause); text != h.Cause || m.Offset != h.Failed {
-		h.Cause, h.Row, h.Failed, h.SinceMS = text, rowOf(cause), m.Offset, m.TimestampMS
-		l.Logger.Info("a table is suspended", "table", t.Name, "topic", m.Topic, "offset", m.Offset)
-		l.tables.touch(t)
-		l.tables.urgent = true
-	}
-	l.tables.holdFamily(t, m, l.catching)
-	if l.catching { // it stores its holds when its records are durable
-		return nil
-	}
-	l.tables.report(l.offsets.durable) // the rest of the batch may take long
-	return l.tables.save(ctx)          // I2: before the offset moves past the message
-}
-
-// causeText returns an error's text for notes and the status.
-func (l *loop) causeText(cause error) string {
-	if hide := l.Settings.Dead.Hide; hide != nil {
-		cause = hide(cause)
-	}
-	return cutText(cause.Error(), causeMax)
-}
-
-// suspendBlocked suspends the table that an error of the batch names. It returns other errors.
-func (l *loop) suspendBlocked(ctx context.Context, err error) error {
-	if b, ok := errors.AsType[*connectors.BlockedError](err); ok {
-		at := place{b.Topic, connectors.HomePartition(b.Partition), b.Offset}
-		for i := range l.from {
-			if m := &l.from[i]; placeOf(*m) == at && l.canSuspend(m) {
-				return l.suspend(ctx, l.tables.tableOf(m), m, err)
-			}
-		}
-	}
-	return err
-}
-
-// suspendsAt reports whether an error of a message itself suspends its table. Otherwise errors.tolerance decides.
-func (l *loop) suspendsAt(m *kafka.Fetched) bool {
-	return isStream(m) && l.canSuspend(m) && !l.Settings.Dead.Tolerates(*m) && !l.superseded(m)
-}
-
-// superseded reports whether a later reload makes a held message unnecessary.
-func (l *loop) superseded(m *kafka.Fetched) bool {
-	return l.catching && isStream(m) && m.Offset < l.tables.supersededBefore(l.tables.tableOf(m))
-}
-
-// holdRename keeps the two names of a rename in order: if one of them is held at the event, so is the other.
-func (l *loop) holdRename(ctx context.Context, t *table, m *kafka.Fetched) error {
-	former := l.tables.formerOf(t, m)
-	if former == nil {
-		return nil
-	}
-	if l.tables.parked.hasBefore(former, m.Offset) {
-		if err := l.holdBehindParked(ctx, t, m, "the rename of "+former.Name); err != nil {
-			return err
-		}
-	}
-	for _, pair := range [][2]*table{{t, former}, {former, t}} {
-		first, second := pair[0], pair[1]
-		if h := first.openHold(); h != nil && h.Next <= m.Offset && l.skips(first, m.Offset) {
-			cause := fmt.Errorf("table %s was renamed to %s, and %s is not up to date", former.Name, t.Name, first.Name)
-			return l.suspend(ctx, second, m, cause)
-		}
-	}
-	return nil
 }

@@ -62,7 +62,7 @@ func (r *keyRetry) run(ctx context.Context) error {
 		}
 	}
 	if len(r.stopped) == 0 { // a table may wait for these keys
-		l.retryAt = time.Time{}
+		l.holder.retryAt = time.Time{}
 	}
 	return l.tables.save(ctx)
 }
@@ -157,7 +157,7 @@ func (r *keyRetry) noteLost(offset int64) {
 // fail discards a change if a user has asked for that, and otherwise stops its key.
 func (r *keyRetry) fail(k *parkedKey, at parked.Place, timeMS int64, failure *rowError) {
 	if at.Offset < k.discardsBefore {
-		r.l.noteSkip(k.Table, failure)
+		r.l.holder.noteSkip(k.Table, failure)
 		r.l.tables.parked.remove(k, at)
 		return
 	}
@@ -279,7 +279,7 @@ func (r *keyRetry) failFirst(ctx context.Context, decoded *rows, list []retriedR
 
 // choosePartition returns the first partition in which the target takes a record at an offset.
 func (r *keyRetry) choosePartition(ctx context.Context, offset int64) (int32, error) {
-	if !r.l.hasVirtualPartitions() {
+	if !r.l.holder.hasVirtualPartitions {
 		return r.tp.Partition, nil
 	}
 	for tp := (kafka.TopicPartition{Topic: r.tp.Topic, Partition: connectors.RetryPartitions}); ; tp.Partition++ {

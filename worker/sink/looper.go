@@ -17,7 +17,9 @@ import (
 const finishWithin = 3 * time.Second
 
 // begin tells a Looper where it begins, and takes over what its target knows better.
-func (k *offsetKeeper) begin(ctx context.Context, refuse func(context.Context, record.Record, string, error) error) error {
+func (k *offsetKeeper) begin(
+	ctx context.Context, refuse func(context.Context, record.Record, string, error) error,
+) error {
 	task, ok := k.task.(connectors.Looper)
 	if !ok {
 		return nil

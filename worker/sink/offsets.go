@@ -218,7 +218,8 @@ func (k *offsetKeeper) keep(ctx context.Context, mine []kafka.TopicPartition) er
 		case <-time.After(renewEvery):
 		}
 		if err := k.renew(ctx, mine); err != nil && ctx.Err() == nil {
-			k.Logger.Warn("cannot renew the group's offsets; Kafka deletes them after offsets.retention.minutes", "err", err)
+			k.Logger.Warn("cannot renew the group's offsets; Kafka deletes them after offsets.retention.minutes",
+				"err", err)
 		}
 	}
 }

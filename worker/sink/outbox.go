@@ -166,7 +166,7 @@ func (o *outbox) sendAdmitted(ctx context.Context, b *sentBatch) error {
 		if err != nil || len(picked) > 0 && (o.yields || l.courier.retrier.claimsTurn()) {
 			return err
 		}
-		records, from := b.rows.subset(picked, l.partitionFor)
+		records, from := b.rows.subset(picked, l.holder.partitionFor)
 		l.traces.Begin(records, from)
 		l.courier.probe(false)
 		if n := o.task.SendAhead(records, false); n < len(picked) {

@@ -24,11 +24,11 @@ import (
 func (l *loop) putAll(ctx context.Context, in *input) error {
 	for at := 0; at < len(in.msgs); {
 		rest := len(in.msgs) - at
-		if !l.catching {
+		if !l.holder.catching {
 			l.backlog.WaitsSince(cmp.Or(l.open.oldest, oldestTime(in.msgs[at:])))
 			l.backlog.Holds(in.passed, in.more+rest+l.open.msgs)
 		}
-		n := l.Throttle.Cut(l.function.Cut(l.untilFailed(in.msgs[at:])))
+		n := l.Throttle.Cut(l.function.Cut(l.holder.untilFailed(in.msgs[at:])))
 		if err := l.Throttle.Wait(ctx, l.Live, n); err != nil {
 			return err
 		}
@@ -36,7 +36,7 @@ func (l *loop) putAll(ctx context.Context, in *input) error {
 			return err
 		}
 		at += n
-		if at < len(in.msgs) && !l.catching && time.Since(l.offsets.last) >= time.Second {
+		if at < len(in.msgs) && !l.holder.catching && time.Since(l.offsets.last) >= time.Second {
 			if err := l.offsets.commit(ctx); err != nil {
 				return err
 			}
@@ -88,7 +88,7 @@ func (l *loop) applyToSkipped(
 	for i := 0; i < len(msgs) && (outcomes[i].Skipped || outcomes[i].Action != pipe.Fail); i++ {
 		switch {
 		case !outcomes[i].Skipped:
-		case l.leavesOut(&msgs[i]) || helped.has(&msgs[i]):
+		case l.holder.leavesOut(&msgs[i]) || helped.has(&msgs[i]):
 			outcomes[i] = pipe.Outcome{Action: pipe.Replace}
 		default:
 			given = append(given, l.tables.asFirstLoad(msgs[i]))
@@ -103,12 +103,6 @@ func (l *loop) applyToSkipped(
 	return err
 }
 
-// leavesOut reports whether the function must not get a message. It sees the rows of held tables only
-// in their catch-up.
-func (l *loop) leavesOut(m *kafka.Fetched) bool {
-	return !l.tables.selectsMessage(m) || !tableevent.Is(m) && l.skipsMessage(m)
-}
-
 // passOutcomes takes messages that have passed the steps to the target.
 func (l *loop) passOutcomes(ctx context.Context, msgs []kafka.Fetched, seams []seam, outcomes []pipe.Outcome) error {
 	l.decoder.decodeOutcomes(&l.now, msgs, outcomes, nil)
@@ -120,7 +114,7 @@ func (l *loop) passDecoded(ctx context.Context, msgs []kafka.Fetched, seams []se
 	switch {
 	case len(r.ends) < first+len(msgs): // decode has ended at an error that is not the message's fault
 		return r.unread[len(r.unread)-1].err
-	case seams != nil || l.catching && isStream(&msgs[0]):
+	case seams != nil || l.holder.catching && isStream(&msgs[0]):
 		return l.passStream(ctx, msgs, seams, r, first)
 	}
 	return l.passAll(ctx, msgs, r, first)
@@ -177,7 +171,7 @@ func (l *loop) pass(ctx context.Context, msgs []kafka.Fetched, r *rows, first in
 		}
 	}
 	l.records, l.from = r.of(first, len(msgs))
-	if !l.catching {
+	if !l.holder.catching {
 		n, bytes := measure(msgs)
 		l.Progress.In(n)
 		l.Progress.BytesIn(bytes)
@@ -225,7 +219,7 @@ func (l *loop) write(ctx context.Context, r *rows, first, n int) error {
 		if guilty := connectors.Blamed(err); len(guilty) > 0 {
 			err = l.condemn(ctx, guilty)
 		} else {
-			err = l.suspendBlocked(ctx, err)
+			err = l.holder.suspendBlocked(ctx, l.from, err)
 		}
 		if err != nil || l.open.staged {
 			return cmp.Or(err, errRewind)
@@ -244,7 +238,7 @@ func (l *loop) retry(ctx context.Context, call func() error) error {
 
 // taken notes that the target has got messages, whose offsets a Durable one stores.
 func (l *loop) taken(msgs []kafka.Fetched) {
-	if !l.catching {
+	if !l.holder.catching {
 		if advance(l.open.own, msgs); !l.open.staged && l.offsets.own != nil {
 			for tp, o := range l.open.own {
 				l.offsets.own[tp] = max(l.offsets.own[tp], o)
@@ -264,8 +258,8 @@ func (l *loop) taken(msgs []kafka.Fetched) {
 
 // passed notes that messages are done as soon as the target has no open transaction.
 func (l *loop) passed(msgs []kafka.Fetched) {
-	l.countHeld(msgs)
-	if l.catching {
+	l.holder.countHeld(msgs)
+	if l.holder.catching {
 		return
 	}
 	if len(l.offsets.held) > 0 {
@@ -381,19 +375,19 @@ func (l *loop) reject(ctx context.Context, m *kafka.Fetched, nth int32, stage st
 	at := placeOf(*m)
 	failure, ofRow := errors.AsType[*rowError](cause)
 	switch {
-	case l.skipsMessage(m):
+	case l.holder.skipsMessage(m):
 		return nil
-	case ofRow && failure.group != nil && l.suspendsAt(m):
-		return l.holdGroup(ctx, m, failure)
-	case stage == deadletter.StageTransform && l.mustSkip(m, rowOf(cause)):
-		l.noteSkip(l.tables.tableOf(m).Name, cause)
+	case ofRow && failure.group != nil && l.holder.suspendsAt(m):
+		return l.holder.holdGroup(ctx, m, failure)
+	case stage == deadletter.StageTransform && l.holder.mustSkip(m, rowOf(cause)):
+		l.holder.noteSkip(l.tables.tableOf(m).Name, cause)
 		return nil
-	case l.suspendsAt(m):
+	case l.holder.suspendsAt(m):
 		// A step names the row, and the user of a pipeline does not know its topics.
 		if code, _ := connectors.CodeOf(cause); !contracts.WaitsForStep(code) && l.Pipeline == "" {
 			cause = fmt.Errorf("record %v@%d: %w", partitionOf(m), m.Offset, cause)
 		}
-		return l.suspend(ctx, l.tables.tableOf(m), m, cause)
+		return l.holder.suspend(ctx, l.tables.tableOf(m), m, cause)
 	case l.within || l.open.staged:
 		l.rejected[recordPlace{at, nth}] = true
 	}
@@ -419,7 +413,7 @@ func (l *loop) buried(ctx context.Context) error {
 // fail hands a record to errors.tolerance and the dead letter queue.
 func (l *loop) fail(ctx context.Context, m kafka.Fetched, stage string, cause error) error {
 	policy := l.Settings.Dead
-	if !policy.TolerateAll && l.superseded(&m) {
+	if !policy.TolerateAll && l.holder.superseded(&m) {
 		l.Logger.Warn("the sink skips a rejected record, because a reload replaces it", "offset", m.Offset, "err", cause)
 		policy.TolerateAll, policy.Log = true, false
 	}

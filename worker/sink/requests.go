@@ -65,21 +65,21 @@ func (r *requests) takeActions() (all []api.ParkedAction) {
 }
 
 // noteSkip reports a change that a user has discarded (I5).
-func (l *loop) noteSkip(table string, cause error) {
-	l.Logger.Warn("the sink skips a waiting change", "err", l.Secrets.Error(cause))
-	l.Progress.Dropped(1)
-	l.Progress.Discarded(table, rowOf(cause), 1)
-	l.Progress.Notice("A waiting change was skipped. " + l.Secrets.Error(cause).Error())
+func (hr *holder) noteSkip(table string, cause error) {
+	hr.Logger.Warn("the sink skips a waiting change", "err", hr.Secrets.Error(cause))
+	hr.Progress.Dropped(1)
+	hr.Progress.Discarded(table, rowOf(cause), 1)
+	hr.Progress.Notice("A waiting change was skipped. " + hr.Secrets.Error(cause).Error())
 }
 
 // mustSkip reports whether a user has asked to skip a row that has failed again. It uses up the request.
-func (l *loop) mustSkip(m *kafka.Fetched, row string) bool {
-	t := l.tables.tableOf(m)
+func (hr *holder) mustSkip(m *kafka.Fetched, row string) bool {
+	t := hr.tables.tableOf(m)
 	if t == nil {
 		return false
 	}
-	key, asked := l.requests.toSkip.LoadAndDelete(t.Name)
-	if !asked || !l.catching {
+	key, asked := hr.requests.toSkip.LoadAndDelete(t.Name)
+	if !asked || !hr.catching {
 		return false
 	}
 	h := t.openHold()

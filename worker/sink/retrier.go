@@ -49,7 +49,7 @@ func (p *portion) note(rows int, took time.Duration) {
 func (l *loop) cutPortion(msgs []kafka.Fetched) int {
 	rows := l.portion.rows()
 	for i := range msgs {
-		if m := &msgs[i]; !l.skips(l.tables.tableOf(m), m.Offset) {
+		if m := &msgs[i]; !l.holder.skips(l.tables.tableOf(m), m.Offset) {
 			rows -= rowsIn(m)
 		}
 		if rows <= 0 {
@@ -74,7 +74,7 @@ func (r *retrier) postpone(cause error, wasRetry bool, took time.Duration) {
 
 // noteFailure stores why the first change of a key has failed.
 func (r *retrier) noteFailure(k *parkedKey, timeMS int64, failure *rowError) {
-	k.Row, k.Cause, k.SinceMS = failure.row, r.l.causeText(failure), timeMS
+	k.Row, k.Cause, k.SinceMS = failure.row, r.l.holder.causeText(failure), timeMS
 	k.Busy = isSuspect(failure)
 	k.awaitsUser, k.retryAt = !isSuspect(failure), time.Now().Add(retryDelay.Delay(k.retries))
 	k.retries++
@@ -87,14 +87,14 @@ func (r *retrier) claimsTurn() bool {
 	if r.courier.suspects == 0 || time.Since(r.triedAt) < catchUpTurn || time.Now().Before(r.notBefore) {
 		return false
 	}
-	r.l.retryAt, r.triedAt = time.Time{}, time.Now()
+	r.l.holder.retryAt, r.triedAt = time.Time{}, time.Now()
 	return true
 }
 
 // serveRequests makes the retries due that users have asked for.
 func (r *retrier) serveRequests() {
 	for _, action := range r.l.requests.takeActions() {
-		r.l.retryAt, r.notBefore, r.keysAt = time.Time{}, time.Time{}, time.Time{}
+		r.l.holder.retryAt, r.notBefore, r.keysAt = time.Time{}, time.Time{}, time.Time{}
 		for k := range r.l.tables.parked.all() {
 			if k.Table != action.Table || action.Key != "" && action.Key != k.Row {
 				continue
@@ -114,7 +114,7 @@ func (r *retrier) areTablesDue(busy bool) bool {
 	}
 	for t := range l.tables.holding {
 		if t.openHold() != nil {
-			return now.After(l.retryAt) && now.After(r.notBefore)
+			return now.After(l.holder.retryAt) && now.After(r.notBefore)
 		}
 	}
 	return false

@@ -44,11 +44,11 @@ func (s *settledRows) keepRange(from, end int64) {
 }
 
 // settledRowsOf returns the rows of a message that a function target must not get again.
-func (l *loop) settledRowsOf(m *kafka.Fetched) (rows []int) {
-	if !l.catching {
+func (hr *holder) settledRowsOf(m *kafka.Fetched) (rows []int) {
+	if !hr.catching {
 		return nil
 	}
-	if h := l.tables.tableOf(m).openHold(); h != nil {
+	if h := hr.tables.tableOf(m).openHold(); h != nil {
 		for _, packed := range h.Settled[m.Offset] {
 			rows = append(rows, int(packed>>partBits))
 		}
@@ -57,19 +57,19 @@ func (l *loop) settledRowsOf(m *kafka.Fetched) (rows []int) {
 }
 
 // holdGroup holds a table at a message with several rows, on one of which a function target has failed.
-func (l *loop) holdGroup(ctx context.Context, m *kafka.Fetched, failure *rowError) error {
-	t, skips := l.tables.tableOf(m), l.mustSkip(m, failure.row)
-	if err := l.suspend(ctx, t, m, failure); err != nil {
+func (hr *holder) holdGroup(ctx context.Context, m *kafka.Fetched, failure *rowError) error {
+	t, skips := hr.tables.tableOf(m), hr.mustSkip(m, failure.row)
+	if err := hr.suspend(ctx, t, m, failure); err != nil {
 		return err
 	}
 	h, settled := t.openHold(), failure.group.Handled
 	if skips { // the next catch-up continues with the other rows
-		l.noteSkip(t.Name, failure)
-		settled, h.Cause, l.retries = append(settled, failure.group.Failed), "", 0
+		hr.noteSkip(t.Name, failure)
+		settled, h.Cause, hr.retries = append(settled, failure.group.Failed), "", 0
 	}
 	for _, row := range settled {
 		h.Settled.add(parked.Place{Offset: m.Offset, Row: int32(row)})
 	}
-	l.tables.touch(t)
-	return l.tables.save(ctx)
+	hr.tables.touch(t)
+	return hr.tables.save(ctx)
 }

@@ -135,7 +135,7 @@ func (l *loop) offerLoad(ctx context.Context) error {
 
 // takeBlocks takes the blocks with loaded rows among the messages. A catch-up writes all rows again.
 func (l *loop) takeBlocks(ctx context.Context, msgs []kafka.Fetched) (*helpedBlocks, error) {
-	if l.sharing.offered == 0 || l.catching {
+	if l.sharing.offered == 0 || l.holder.catching {
 		return nil, nil
 	}
 	defer l.Live.Call(runner.WaitFlush)()

@@ -7,7 +7,7 @@
 // decodes the next answer of the consumer. Another one watches for new partitions.
 //
 // On a stream topic, the sink commits only between transactions of the source (sequence.go, stream.go). A table that
-// fails or is paused gets a hold (hold.go), and a catch-up later reads its records again (catchup.go). Further tasks
+// fails or is paused gets a hold (holder.go), and a catch-up later reads its records again (catchup.go). Further tasks
 // of a pipeline's sink help with the first load (share.go), or read some of its sources (spreading.go).
 //
 // A target of events also holds a table, or parks a key, for a single rejected row (courier.go).
@@ -155,6 +155,11 @@ func Run(
 	l.offsets = newOffsetKeeper(d, task, admin, l.tables, from, own)
 	l.offsets.joins = joins
 	l.decoder = newRowDecoder(d, task, dec, l.tables.selectsMessage)
+	_, marks := task.(offsetMarker)
+	l.holder = &holder{
+		Deps: d, tables: l.tables, requests: &l.requests, durable: l.offsets.durable,
+		hasSteps: inline != nil, hasVirtualPartitions: own != nil || marks,
+	}
 	l.saved, l.requests.saved, l.spreading = saved, saved, spreading
 	l.open.reset()
 	l.startTracing(function)
@@ -218,7 +223,7 @@ func Run(
 	if err := l.offsets.commit(last); err != nil {
 		d.Logger.Debug("last commit of the group's offsets", "err", err)
 	}
-	if _, gathers := task.(connectors.Gatherer); !gathers || !l.catching {
+	if _, gathers := task.(connectors.Gatherer); !gathers || !l.holder.catching {
 		if err := l.tables.save(last); err != nil {
 			d.Logger.Debug("cannot store the counters of tables", "err", err)
 		}
@@ -250,6 +255,7 @@ type loop struct {
 	offsets  *offsetKeeper
 	findings *tableFindings
 	tables   *catalog
+	holder   *holder
 	requests requests
 	saved    *savedRows // nil: the sink is no pipeline's, or a target of events
 	sharing  sharing

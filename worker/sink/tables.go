@@ -86,14 +86,14 @@ func (l *loop) passEvent(ctx context.Context, m *kafka.Fetched, e *tableEvent) e
 		return nil
 	}
 	err := l.applyOrHold(ctx, t, m, e)
-	if l.catching {
+	if l.holder.catching {
 		return err
 	}
 	return cmp.Or(l.tables.noteHeldLimit(ctx, t, &e.event.TableEvent), err)
 }
 
 func (l *loop) applyOrHold(ctx context.Context, t *table, m *kafka.Fetched, e *tableEvent) error {
-	if err := l.holdRename(ctx, t, m); err != nil || l.skips(t, m.Offset) {
+	if err := l.holder.holdRename(ctx, t, m); err != nil || l.holder.skips(t, m.Offset) {
 		return err
 	}
 	// A copy must not follow the shape that a step refuses. A target of events waits at the table's next row.
@@ -104,13 +104,13 @@ func (l *loop) applyOrHold(ctx context.Context, t *table, m *kafka.Fetched, e *t
 		}
 		err = fmt.Errorf("cannot apply the event %s of table %s: %w", e.event.Kind, e.event.Name, err)
 	}
-	if ctx.Err() != nil || connectors.IsRetriable(err) || connectors.WantsRestart(err) || !l.canSuspend(m) {
+	if ctx.Err() != nil || connectors.IsRetriable(err) || connectors.WantsRestart(err) || !l.holder.canSuspend(m) {
 		return err
 	}
-	if err := l.suspend(ctx, t, m, err); err != nil {
+	if err := l.holder.suspend(ctx, t, m, err); err != nil {
 		return err
 	}
-	if err := l.holdRename(ctx, t, m); err != nil || !l.open.staged {
+	if err := l.holder.holdRename(ctx, t, m); err != nil || !l.open.staged {
 		return err
 	}
 	return errRewind
@@ -140,7 +140,7 @@ func (l *loop) followTable(ctx context.Context, t *table, m *kafka.Fetched, e *t
 	}
 	_, stages := l.task.(connectors.Stager)
 	l.open.staged = stages && l.within
-	event.Stream, event.Within, e.sample.Partition = isStream(m), l.open.staged, l.partitionFor(m)
+	event.Stream, event.Within, e.sample.Partition = isStream(m), l.open.staged, l.holder.partitionFor(m)
 	var found *connectors.Finding
 	if err := l.retry(ctx, func() (err error) {
 		defer l.Live.Call(runner.WaitFlush)()
