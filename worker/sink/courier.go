@@ -88,7 +88,7 @@ func (c *courier) write(ctx context.Context, r *rows, first, end int) error {
 	}
 	taken := l.from
 	l.records, l.from = r.records[first:end], r.from[first:end]
-	l.withhold()
+	l.rejecter.withhold()
 	l.tables.count(l.records, l.from)
 	l.taken(taken)
 	return nil
@@ -125,7 +125,7 @@ func (c *courier) pick(ctx context.Context, r *rows, first, end int) ([]int, err
 		return picked, nil
 	}
 	c.mustSave = false
-	if err := l.buried(ctx); err != nil {
+	if err := l.letters.buried(ctx); err != nil {
 		return nil, err
 	}
 	return picked, l.tables.save(ctx)
@@ -242,12 +242,12 @@ func (c *courier) tolerate(ctx context.Context, r *rows, b blame) error {
 	if isSuspect(b.err) {
 		return connectors.Retriable(b.err)
 	}
-	if !c.l.failed[placeOf(m)] {
-		if err := c.l.fail(ctx, m, b.stage, b.err); err != nil {
+	if !c.l.rejecter.failed[placeOf(m)] {
+		if err := c.l.rejecter.fail(ctx, m, b.stage, b.err); err != nil {
 			return err
 		}
 	}
-	c.l.failed[placeOf(m)], r.states[b.index].isDone, c.mustSave = true, true, true
+	c.l.rejecter.failed[placeOf(m)], r.states[b.index].isDone, c.mustSave = true, true, true
 	return nil
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -107,19 +106,4 @@ func (c *catalog) freePartition() int32 {
 		}
 	}
 	return free
-}
-
-// withhold removes the records that the target must not get from the batch. The rows stay as they are.
-func (l *loop) withhold() {
-	if len(l.rejected) == 0 && !l.holder.skipsAny(l.from) {
-		return
-	}
-	records, from := make([]record.Record, 0, len(l.records)), make([]kafka.Fetched, 0, len(l.from))
-	for i, r := range l.records {
-		if m := &l.from[i]; !l.holder.skipsMessage(m) && !l.rejected[recordPlace{placeOf(*m), r.Nth}] {
-			r.Partition = l.holder.partitionFor(m)
-			records, from = append(records, r), append(from, *m)
-		}
-	}
-	l.records, l.from = records, from
 }

@@ -265,7 +265,7 @@ func (r *keyRetry) failFirst(ctx context.Context, decoded *rows, list []retriedR
 		case b.rejection == nil, r.stopped[row.key]:
 			continue
 		case r.courier.tolerates(m, b):
-			if err := errors.Join(r.courier.tolerate(ctx, decoded, b), r.l.buried(ctx)); err != nil {
+			if err := errors.Join(r.courier.tolerate(ctx, decoded, b), r.l.letters.buried(ctx)); err != nil {
 				return err
 			}
 			r.l.tables.parked.remove(row.key, row.at)

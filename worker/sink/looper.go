@@ -58,19 +58,19 @@ func (k *offsetKeeper) finish(ctx context.Context) {
 
 // restore replaces m by the message at its place in the topic. A task may reject a record long after its put, so
 // restore may have to read the message again. If the topic no longer has it, m stays as it is.
-func (l *loop) restore(ctx context.Context, m *kafka.Fetched) error {
+func (j *rejecter) restore(ctx context.Context, m *kafka.Fetched) error {
 	at := placeOf(*m)
-	if i := slices.IndexFunc(l.from, func(x kafka.Fetched) bool { return placeOf(x) == at }); i >= 0 {
-		*m = l.from[i]
+	if i := slices.IndexFunc(j.batch.from, func(x kafka.Fetched) bool { return placeOf(x) == at }); i >= 0 {
+		*m = j.batch.from[i]
 		return nil
 	}
-	first, err := l.admin.ListOffsets(ctx, at.topic, kafka.Earliest)
+	first, err := j.admin.ListOffsets(ctx, at.topic, kafka.Earliest)
 	tp := kafka.TopicPartition{Topic: at.topic, Partition: at.partition}
 	if err == nil && first[tp] <= at.offset {
 		from, end := map[kafka.TopicPartition]int64{tp: at.offset}, map[kafka.TopicPartition]int64{tp: at.offset + 1}
-		err = kafka.ReadRange(ctx, l.Kafka, kafka.ConsumerOptions{}, from, end, func(x kafka.Fetched) error {
+		err = kafka.ReadRange(ctx, j.Kafka, kafka.ConsumerOptions{}, from, end, func(x kafka.Fetched) error {
 			read := []kafka.Fetched{x}
-			err := applyMasks(ctx, l.Deps, read)
+			err := applyMasks(ctx, j.Deps, read)
 			*m = read[0]
 			return err
 		})
@@ -82,25 +82,25 @@ func (l *loop) restore(ctx context.Context, m *kafka.Fetched) error {
 }
 
 // refuse hands a record that a Looper can't handle to errors.tolerance, and waits until its dead letter is durable.
-func (l *loop) refuse(ctx context.Context, r record.Record, stage string, cause error) error {
+func (j *rejecter) refuse(ctx context.Context, r record.Record, stage string, cause error) error {
 	m := kafka.Fetched{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, TimestampMS: r.TimestampMS}
 	m.Key, _ = r.Key.([]byte)
 	m.Value, _ = r.Value.([]byte)
 	for _, h := range r.Headers {
 		m.Headers = append(m.Headers, kafka.Header{Key: h.Key, Value: h.Value})
 	}
-	if l.Settings.Recoded {
-		if l.failed[placeOf(m)] {
+	if j.Settings.Recoded {
+		if j.failed[placeOf(m)] {
 			return nil // another row of the same message
 		}
-		l.failed[placeOf(m)] = true
-		if err := l.restore(ctx, &m); err != nil {
+		j.failed[placeOf(m)] = true
+		if err := j.restore(ctx, &m); err != nil {
 			return err
 		}
 	}
-	if err := l.fail(ctx, m, stage, cause); err != nil {
-		l.refused = nil // the task has ended, so what is before the record can't be put again
+	if err := j.fail(ctx, m, stage, cause); err != nil {
+		j.refused = nil // the task has ended, so what is before the record can't be put again
 		return err
 	}
-	return l.buried(ctx)
+	return j.letters.buried(ctx)
 }

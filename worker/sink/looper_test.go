@@ -10,7 +10,8 @@ import (
 func TestRestoreReadsAgain(t *testing.T) {
 	d, a, in := bench(t)
 	m := kafka.Fetched{Topic: in.Topic, Offset: 3, Value: []byte("what the plugin got")}
-	if err := (&loop{Deps: d, admin: a}).restore(t.Context(), &m); err != nil || string(m.Value) != "3" {
+	j := &rejecter{Deps: d, admin: a, batch: &batch{}}
+	if err := j.restore(t.Context(), &m); err != nil || string(m.Value) != "3" {
 		t.Errorf("got %q, %v", m.Value, err)
 	}
 }

@@ -3,19 +3,14 @@ package sink
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
-	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/telemetry/delay"
-	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -135,9 +130,9 @@ func (l *loop) passRows(ctx context.Context, msgs []kafka.Fetched, r *rows, firs
 	err := l.pass(ctx, msgs, r, first)
 	// Whoever skips a record that ends the task goes on behind it, so what is before it must have been done.
 	_, stages := l.task.(connectors.Stager)
-	for err != nil && l.refused != nil && (!stages || len(l.tables.streams) == 0) {
-		at := *l.refused
-		l.refused = nil
+	for err != nil && l.rejecter.refused != nil && (!stages || len(l.tables.streams) == 0) {
+		at := *l.rejecter.refused
+		l.rejecter.refused = nil
 		n := slices.IndexFunc(msgs, func(m kafka.Fetched) bool { return placeOf(m) == at })
 		if n <= 0 {
 			break
@@ -153,8 +148,8 @@ func (l *loop) passRows(ctx context.Context, msgs []kafka.Fetched, r *rows, firs
 // pass takes messages to the target. Their rows are in r, from the message first on.
 func (l *loop) pass(ctx context.Context, msgs []kafka.Fetched, r *rows, first int) error {
 	defer l.Live.Enter(runner.WaitPut)()
-	if len(l.rejected) == 0 {
-		clear(l.failed)
+	if len(l.rejecter.rejected) == 0 {
+		clear(l.rejecter.failed)
 	}
 	for _, u := range r.unread {
 		if u.at < first || u.at >= first+len(msgs) {
@@ -166,7 +161,7 @@ func (l *loop) pass(ctx context.Context, msgs []kafka.Fetched, r *rows, first in
 		if u.passing {
 			u.err = connectors.Retriable(u.err) // not before: errors.tolerance=all passes over it
 		}
-		if err := l.reject(ctx, &msgs[u.at-first], 0, u.stage, u.err); err != nil {
+		if err := l.rejecter.reject(ctx, &msgs[u.at-first], 0, u.stage, u.err); err != nil {
 			return err
 		}
 	}
@@ -183,7 +178,7 @@ func (l *loop) pass(ctx context.Context, msgs []kafka.Fetched, r *rows, first in
 	if err := l.write(ctx, r, first, len(msgs)); err != nil {
 		return err
 	}
-	if err := l.buried(ctx); err != nil {
+	if err := l.letters.buried(ctx); err != nil {
 		return err
 	}
 	l.passed(msgs)
@@ -206,8 +201,8 @@ func (l *loop) write(ctx context.Context, r *rows, first, n int) error {
 		from, to := r.span(first, n)
 		return l.courier.write(ctx, r, from, to)
 	}
-	for l.withhold(); len(l.records) > 0 || l.open.staged && !l.within; l.withhold() {
-		if err := l.buried(ctx); err != nil { // first: a target that keeps offsets moves on with what it gets
+	for l.rejecter.withhold(); len(l.records) > 0 || l.open.staged && !l.within; l.rejecter.withhold() {
+		if err := l.letters.buried(ctx); err != nil { // first: a target that keeps offsets moves on with what it gets
 			return err
 		}
 		err := l.retry(ctx, func() error { return l.deliver(ctx) })
@@ -217,7 +212,7 @@ func (l *loop) write(ctx context.Context, r *rows, first, n int) error {
 			return nil
 		}
 		if guilty := connectors.Blamed(err); len(guilty) > 0 {
-			err = l.condemn(ctx, guilty)
+			err = l.rejecter.condemn(ctx, guilty)
 		} else {
 			err = l.holder.suspendBlocked(ctx, l.from, err)
 		}
@@ -288,7 +283,7 @@ func (l *loop) passed(msgs []kafka.Fetched) {
 	l.Progress.Newest(l.open.newest)
 	l.Progress.Committed(l.open.msgs, l.open.bytes)
 	l.open.reset()
-	maps.DeleteFunc(l.rejected, func(at recordPlace, _ bool) bool {
+	maps.DeleteFunc(l.rejecter.rejected, func(at recordPlace, _ bool) bool {
 		return at.offset < l.offsets.done[kafka.TopicPartition{Topic: at.topic, Partition: at.partition}]
 	})
 }
@@ -337,112 +332,6 @@ func (l *loop) flush(ctx context.Context) error {
 	}
 	if h, ok := l.task.(connectors.Gatherer); ok {
 		l.offsets.held = h.Held()
-	}
-	return nil
-}
-
-// condemn removes the guilty records from the batch and applies errors.tolerance to them. The others are put again; a
-// repeated put of the same record
-// changes nothing (I3).
-func (l *loop) condemn(ctx context.Context, guilty []*connectors.RecordError) error {
-	for _, g := range slices.Backward(guilty) {
-		if g.Index < 0 || g.Index >= len(l.records) {
-			return fmt.Errorf("the connector rejects record %d of a batch of %d: %w", g.Index, len(l.records), g.Err)
-		}
-	}
-	for _, g := range guilty {
-		if err := l.reject(ctx, &l.from[g.Index], l.records[g.Index].Nth, deadletter.StagePut, g.Err); err != nil {
-			return err
-		}
-	}
-	removed := map[int]bool{}
-	for _, g := range guilty {
-		removed[g.Index] = true
-	}
-	var records []record.Record // the rows stay as they are, for another pass
-	var from []kafka.Fetched
-	for i := range l.records {
-		if !removed[i] {
-			records, from = append(records, l.records[i]), append(from, l.from[i])
-		}
-	}
-	l.records, l.from = records, from
-	return nil
-}
-
-// reject handles the error of a message's record: it suspends the table, or applies errors.tolerance.
-func (l *loop) reject(ctx context.Context, m *kafka.Fetched, nth int32, stage string, cause error) error {
-	at := placeOf(*m)
-	failure, ofRow := errors.AsType[*rowError](cause)
-	switch {
-	case l.holder.skipsMessage(m):
-		return nil
-	case ofRow && failure.group != nil && l.holder.suspendsAt(m):
-		return l.holder.holdGroup(ctx, m, failure)
-	case stage == deadletter.StageTransform && l.holder.mustSkip(m, rowOf(cause)):
-		l.holder.noteSkip(l.tables.tableOf(m).Name, cause)
-		return nil
-	case l.holder.suspendsAt(m):
-		// A step names the row, and the user of a pipeline does not know its topics.
-		if code, _ := connectors.CodeOf(cause); !contracts.WaitsForStep(code) && l.Pipeline == "" {
-			cause = fmt.Errorf("record %v@%d: %w", partitionOf(m), m.Offset, cause)
-		}
-		return l.holder.suspend(ctx, l.tables.tableOf(m), m, cause)
-	case l.within || l.open.staged:
-		l.rejected[recordPlace{at, nth}] = true
-	}
-	if l.failed[at] {
-		return nil // another row of the same message
-	}
-	l.failed[at] = true
-	return l.fail(ctx, *m, stage, cause)
-}
-
-// buried waits until the dead letters are durable.
-func (l *loop) buried(ctx context.Context) error {
-	if l.dead == nil {
-		return nil
-	}
-	defer l.Live.Enter(runner.WaitBroker)()
-	if err := l.dead.Commit(ctx); err != nil {
-		return fmt.Errorf("cannot use the dead letter queue: %w", err)
-	}
-	return nil
-}
-
-// fail hands a record to errors.tolerance and the dead letter queue.
-func (l *loop) fail(ctx context.Context, m kafka.Fetched, stage string, cause error) error {
-	policy := l.Settings.Dead
-	if !policy.TolerateAll && l.holder.superseded(&m) {
-		l.Logger.Warn("the sink skips a rejected record, because a reload replaces it", "offset", m.Offset, "err", cause)
-		policy.TolerateAll, policy.Log = true, false
-	}
-	dead, fatal := policy.Handle(m, stage, cause)
-	if fatal != nil {
-		at := placeOf(m)
-		l.refused = &at
-		return fatal
-	}
-	l.Progress.Dropped(1)
-	if dead == nil {
-		return nil
-	}
-	defer l.Live.Enter(runner.WaitBroker)()
-	if l.dead == nil {
-		if err := l.admin.EnsureTopic(ctx, dead.Topic, l.Settings.DeadTopic); err != nil {
-			return fmt.Errorf("cannot use the dead letter queue: %w", err)
-		}
-		p, err := kafka.NewProducer(ctx, l.Kafka, "", kafka.ProducerOptions{})
-		if err != nil {
-			return fmt.Errorf("cannot use the dead letter queue: %w", err)
-		}
-		l.dead, l.topics = p, runner.NewTopics(l.admin, runner.Creation{})
-	}
-	if err := l.topics.FitLetter(ctx, dead, ""); err != nil {
-		return err
-	}
-	if err := l.dead.Send(ctx, []kafka.Message{*dead}); err != nil {
-		return fmt.Errorf("cannot use the dead letter queue: %w", err)
 	}
 	return nil
 }

@@ -149,8 +149,7 @@ func Run(
 	l := &loop{
 		Deps: d, task: task, function: inline, admin: admin, backlog: runner.NewBacklog(d.Progress),
 		reader: reader{deps: d, sequencer: &sequencer{}}, changed: make(chan struct{}), findings: findings,
-		failed: map[place]bool{}, rejected: map[recordPlace]bool{},
-		tables: newCatalog(d, task, newStore(findings, from, group)),
+		letters: &deadLetters{Deps: d, admin: admin}, tables: newCatalog(d, task, newStore(findings, from, group)),
 	}
 	l.offsets = newOffsetKeeper(d, task, admin, l.tables, from, own)
 	l.offsets.joins = joins
@@ -159,6 +158,11 @@ func Run(
 	l.holder = &holder{
 		Deps: d, tables: l.tables, requests: &l.requests, durable: l.offsets.durable,
 		hasSteps: inline != nil, hasVirtualPartitions: own != nil || marks,
+	}
+	l.rejecter = &rejecter{
+		Deps: d, admin: admin, tables: l.tables, holder: l.holder, letters: l.letters, batch: &l.batch,
+		isInTransaction: func() bool { return l.within || l.open.staged },
+		rejected:        map[recordPlace]bool{}, failed: map[place]bool{},
 	}
 	l.saved, l.requests.saved, l.spreading = saved, saved, spreading
 	l.open.reset()
@@ -170,7 +174,7 @@ func Run(
 			return err
 		}
 	}
-	if err := l.offsets.begin(ctx, l.refuse); err != nil {
+	if err := l.offsets.begin(ctx, l.rejecter.refuse); err != nil {
 		return err
 	}
 	if err := l.beginSharing(ctx, mine, hasHelpers); err != nil {
@@ -249,13 +253,13 @@ type loop struct {
 	function *pipe.Inline // nil: there is none
 	decoder  *rowDecoder
 	admin    *kafka.Admin
-	dead     *kafka.Producer // nil until there is a dead letter
-	topics   *runner.Topics  // knows how large one may be
 	backlog  *runner.Backlog
 	offsets  *offsetKeeper
 	findings *tableFindings
 	tables   *catalog
 	holder   *holder
+	rejecter *rejecter
+	letters  *deadLetters
 	requests requests
 	saved    *savedRows // nil: the sink is no pipeline's, or a target of events
 	sharing  sharing
@@ -278,8 +282,6 @@ type loop struct {
 	// confirmed is the time of the last check of the target.
 	confirmed  time.Time
 	checkPacer backoff.Pacer
-	// rejected are the tolerated records of an open transaction. They come again if the target discards it.
-	rejected map[recordPlace]bool
 
 	reader   reader
 	ahead    chan *input // the next input, while lookAhead reads it; nil: nothing is read ahead
@@ -288,11 +290,8 @@ type loop struct {
 	now      rows    // of messages that were not decoded ahead
 	later    [2]rows // one that the target works on, and one that lookAhead fills
 
-	records []record.Record // those that the target gets
-	from    []kafka.Fetched // the message of each record
-	failed  map[place]bool  // messages of the batch that went to errors.tolerance
-	refused *place          // the message that ends the task
-	changed chan struct{}   // closed when the task is to begin anew with another input
+	batch
+	changed chan struct{} // closed when the task is to begin anew with another input
 
 }
 
@@ -317,9 +316,7 @@ func (l *loop) close() {
 	if l.behind != nil {
 		l.behind.close()
 	}
-	if l.dead != nil {
-		_ = l.dead.Close()
-	}
+	l.letters.close()
 }
 
 func (l *loop) run(ctx context.Context) error {
