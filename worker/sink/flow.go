@@ -58,9 +58,10 @@ func (l *loop) useFlow(ctx context.Context, steps *pipe.Options) {
 	l.flow = &flow{l: l, queue: l.newCallQueue(kept)}
 	if sends {
 		l.flow.outbox = newOutbox(ctx, l, task)
+		l.catcher.usesPortions = l.courier != nil
 		l.flow.queue.leavesOut = l.holder.senderLeavesOut
 	} else {
-		l.heldFlow = &heldFlow{l: l, queue: l.newCallQueue(kept)}
+		l.catcher.heldFlow = &heldFlow{l: l, queue: l.newCallQueue(kept)}
 		l.function.TrackRows(l.holder.settledRowsOf)
 	}
 }
@@ -93,7 +94,7 @@ func (l *loop) windsDown() bool { return l.Gate.Paused() || l.ends() }
 
 // hasOpenCalls reports whether a stop would now repeat calls.
 func (l *loop) hasOpenCalls() bool {
-	return l.flow.isBusy() || l.transactions.isBusy() || l.heldFlow.isBusy() && l.mayCatchUp()
+	return l.flow.isBusy() || l.transactions.isBusy() || l.catcher.heldFlow.isBusy() && l.mayCatchUp()
 }
 
 // feed starts the calls for which a queue has room, and returns their number.
@@ -220,7 +221,7 @@ func (f *flow) runSteps(ctx context.Context, wait time.Duration) (worked bool, e
 	}
 	if l.function != nil {
 		unread := int64(f.read.more) + l.backlog.Unfetched(f.read.passed)
-		l.function.Expect(unread + int64(len(q.msgs)-q.cursor) + l.heldFlow.backlog())
+		l.function.Expect(unread + int64(len(q.msgs)-q.cursor) + l.catcher.heldFlow.backlog())
 	}
 	started, err := l.feed(ctx, q, callLimits{})
 	if err != nil {
@@ -230,7 +231,7 @@ func (f *flow) runSteps(ctx context.Context, wait time.Duration) (worked bool, e
 	if err := q.collect(ctx, wait); err != nil {
 		return false, err
 	}
-	if l.heldFlow.isHandingOver() && l.mayCatchUp() {
+	if l.catcher.heldFlow.isHandingOver() && l.mayCatchUp() {
 		return worked, nil
 	}
 	pass := l.passOutcomes
@@ -277,7 +278,7 @@ func (f *flow) readInput(ctx context.Context) error {
 
 func (f *flow) poll(ctx context.Context) ([]kafka.Fetched, error) {
 	l := f.l
-	if !f.isEmpty() || l.heldFlow.isBusy() {
+	if !f.isEmpty() || l.catcher.heldFlow.isBusy() {
 		return l.reader.poll(ctx, flowTick)
 	}
 	if isStored := l.offsets.last.After(f.passedAt) && !l.open.staged; isStored { // a stop need not wait for the poll

@@ -85,7 +85,7 @@ func (f *heldFlow) hasStartedAll() bool {
 	return f.unread() == 0
 }
 
-// advance is loop.readBehind without a wait for slow calls. yields says that the turn should end.
+// advance is catcher.readBehind without a wait for slow calls. yields says that the turn should end.
 func (f *heldFlow) advance(ctx context.Context, turn time.Duration) (more, yields bool, err error) {
 	l, q := f.l, f.queue
 	reads := !l.windsDown() && q.wantsInput(l.Settings.MaxBytes) && f.unread() > 0
@@ -117,11 +117,11 @@ func (f *heldFlow) advance(ctx context.Context, turn time.Duration) (more, yield
 	if passed {
 		f.slowest = max(f.slowest, waited)
 	}
-	return l.advanceHolds(f.reached()), !reads && !passed && wait == 0, nil
+	return l.catcher.advanceHolds(f.reached()), !reads && !passed && wait == 0, nil
 }
 
 func (f *heldFlow) readInput(ctx context.Context) error {
-	wanted, reached, err := f.l.readHeld(ctx)
+	wanted, reached, err := f.l.catcher.readHeld(ctx)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/telemetry/delay"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
@@ -244,7 +245,7 @@ func (l *loop) taken(msgs []kafka.Fetched) {
 	for i := range msgs {
 		m, t := &msgs[i], l.tables.tableOf(&msgs[i])
 		h := t.openHold()
-		h.Next, h.Written, h.SinceMS, l.caught = m.Offset+1, m.Offset+1, m.TimestampMS, true
+		h.Next, h.Written, h.SinceMS, l.catcher.caught = m.Offset+1, m.Offset+1, m.TimestampMS, true
 		if l.tables.touch(t); t.Name == "" && l.offsets.own != nil {
 			l.offsets.own[t.tp] = h.Next
 		}
@@ -334,4 +335,22 @@ func (l *loop) flush(ctx context.Context) error {
 		l.offsets.held = h.Held()
 	}
 	return nil
+}
+
+// finishGathered waits until all records that the sink has got are durable.
+func (l *loop) finishGathered(ctx context.Context) error {
+	g, gathers := l.task.(connectors.Gatherer)
+	if !gathers {
+		return nil
+	}
+	defer l.Live.Call(runner.WaitFlush)()
+	for {
+		g.Finish()
+		if err := l.idle(ctx); err != nil || len(l.offsets.held) == 0 {
+			return err
+		}
+		if err := backoff.Sleep(ctx, commitEvery); err != nil {
+			return err
+		}
+	}
 }

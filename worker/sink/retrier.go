@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/kafka"
 )
 
 // slowRetryFactor is how much longer than a failed retry the other tables have the sink. A retry may
@@ -43,20 +42,6 @@ func (p *portion) note(rows int, took time.Duration) {
 	if took < catchUpTurn/2+p.fastest {
 		p.doublings++
 	}
-}
-
-// cutPortion returns how many of a catch-up's messages contain one portion of held rows.
-func (l *loop) cutPortion(msgs []kafka.Fetched) int {
-	rows := l.portion.rows()
-	for i := range msgs {
-		if m := &msgs[i]; !l.holder.skips(l.tables.tableOf(m), m.Offset) {
-			rows -= rowsIn(m)
-		}
-		if rows <= 0 {
-			return i + 1
-		}
-	}
-	return len(msgs)
 }
 
 // postpone delays the next retry after a Put that has blamed a record.
@@ -109,8 +94,8 @@ func (r *retrier) serveRequests() {
 
 func (r *retrier) areTablesDue(busy bool) bool {
 	l, now := r.l, time.Now()
-	if l.behind != nil {
-		return !busy || now.After(l.turnAt)
+	if l.catcher.behind != nil {
+		return !busy || now.After(l.catcher.turnAt)
 	}
 	for t := range l.tables.holding {
 		if t.openHold() != nil {
@@ -168,7 +153,7 @@ func (r *retrier) turn(ctx context.Context, busy bool) error {
 	if !tables {
 		return nil
 	}
-	err := l.catchUp(ctx, busy)
+	err := l.catcher.catchUp(ctx, busy)
 	r.triedAt = time.Now()
 	return err
 }

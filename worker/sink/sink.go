@@ -164,6 +164,11 @@ func Run(
 		isInTransaction: func() bool { return l.within || l.open.staged },
 		rejected:        map[recordPlace]bool{}, failed: map[place]bool{},
 	}
+	_, gathers := task.(connectors.Gatherer)
+	l.catcher = &catcher{
+		Deps: d, admin: admin, tables: l.tables, holder: l.holder, offsets: l.offsets, writer: l, now: &l.now,
+		gathers: gathers,
+	}
 	l.saved, l.requests.saved, l.spreading = saved, saved, spreading
 	l.open.reset()
 	l.startTracing(function)
@@ -227,7 +232,7 @@ func Run(
 	if err := l.offsets.commit(last); err != nil {
 		d.Logger.Debug("last commit of the group's offsets", "err", err)
 	}
-	if _, gathers := task.(connectors.Gatherer); !gathers || !l.holder.catching {
+	if !gathers || !l.holder.catching {
 		if err := l.tables.save(last); err != nil {
 			d.Logger.Debug("cannot store the counters of tables", "err", err)
 		}
@@ -258,6 +263,7 @@ type loop struct {
 	findings *tableFindings
 	tables   *catalog
 	holder   *holder
+	catcher  *catcher
 	rejecter *rejecter
 	letters  *deadLetters
 	requests requests
@@ -272,7 +278,6 @@ type loop struct {
 	spreading *spreading
 	// transactions takes the place of flow if the function gets whole transactions.
 	transactions *transactionFlow
-	catcher
 
 	// within is true if the messages that the sink gets, or has got last, end inside a transaction of the source.
 	within bool
@@ -313,8 +318,8 @@ type recordPlace struct {
 func (l *loop) close() {
 	l.reader.close()
 	l.tables.notes.Close()
-	if l.behind != nil {
-		l.behind.close()
+	if l.catcher.behind != nil {
+		l.catcher.behind.close()
 	}
 	l.letters.close()
 }
@@ -387,8 +392,8 @@ func (l *loop) turn(ctx, reading context.Context) (*input, error) {
 	if l.flow != nil && !isShared {
 		return l.flow.turn(ctx)
 	}
-	if l.heldFlow.isBusy() && l.mayCatchUp() && l.windsDown() {
-		return &input{}, cmp.Or(l.catchUp(ctx, false), backoff.Sleep(ctx, flowTick))
+	if l.catcher.heldFlow.isBusy() && l.mayCatchUp() && l.windsDown() {
+		return &input{}, cmp.Or(l.catcher.catchUp(ctx, false), backoff.Sleep(ctx, flowTick))
 	}
 	in, err := l.next(ctx)
 	if err != nil {

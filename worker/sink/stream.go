@@ -118,7 +118,7 @@ func (l *loop) rewind(ctx context.Context) error {
 // mayCatchUp reports whether the normal reading can be interrupted here. A target of events has no
 // transactions, and may wait for a call in the middle of one of the source.
 func (l *loop) mayCatchUp() bool {
-	hasNoTransactions := l.courier != nil || l.Settings.Events && l.heldFlow != nil
+	hasNoTransactions := l.courier != nil || l.Settings.Events && l.catcher.heldFlow != nil
 	return !l.within || hasNoTransactions
 }
 
@@ -140,7 +140,7 @@ func (l *loop) tendTables(ctx context.Context, in *input) error {
 				return err
 			}
 		}
-		retry := l.catchUp
+		retry := l.catcher.catchUp
 		if l.courier != nil {
 			retry = l.courier.retrier.turn
 		}
