@@ -1,7 +1,7 @@
 // Package pipeline connects the parts that turn the definition of a pipeline into ordinary connectors,
 // and manage them as a group. Service runs on the leader.
 //
-// Each part imports only the parts before it in this list. The parts with a star are pure.
+// Each part imports only the parts before it in this list. The parts with a star do no I/O.
 //
 //	definition*  the file, and its validation
 //	stored       the pipeline in Raft, and the interface to the cluster

@@ -20,6 +20,11 @@ import (
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
+// probeTime limits the look at the copies with which a wait begins.
+const probeTime = 5 * time.Second
+
+const syncRound = time.Second
+
 // Sync asks the sources to write a token behind their committed changes, and waits a moment for it to reach all
 // targets. A token of 0 takes a new one. Callers repeat the call, because a task that restarts forgets the token.
 func (s *Waiter) Sync(ctx context.Context, name string, token int64) (*api.PipelineSync, error) {
@@ -30,7 +35,7 @@ func (s *Waiter) Sync(ctx context.Context, name string, token int64) (*api.Pipel
 		s.probeCopies(ctx, name)
 	}
 	var signalErr error
-	for deadline, signalled := time.Now().Add(live.SyncRound), false; ; {
+	for deadline, signalled := time.Now().Add(syncRound), false; ; {
 		arrival := s.checkCopies(name, token)
 		p, err := s.live.Get(name)
 		if err != nil {
@@ -69,7 +74,7 @@ func (s *Waiter) Sync(ctx context.Context, name string, token int64) (*api.Pipel
 
 // probeCopies finds emptied copies, which a SQL sink does not notice.
 func (s *Waiter) probeCopies(ctx context.Context, name string) {
-	ctx, cancel := context.WithTimeout(ctx, live.ProbeTime)
+	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
 	p, err := s.live.Get(name)
 	if sup := s.live.Fleet.Get(name); err == nil && sup != nil && s.Probe != nil {

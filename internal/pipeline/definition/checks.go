@@ -15,8 +15,6 @@ import (
 
 const (
 	OnNewHold = "hold"
-	// UnapprovedEvery is the shortest time between two surveys for a pipeline's status.
-	UnapprovedEvery = 15 * time.Second
 )
 
 func checkApproved(spec api.PipelineSpec) error {
@@ -51,11 +49,8 @@ func (t Target) checkTakeOver(path string) error {
 }
 
 const (
-	DefaultRetention = time.Hour
 	// shortestRetention gives a sink the time to report a table that it has begun to hold back.
 	shortestRetention = 10 * time.Second
-	// MarksPerRetention is how often the trimmer notes the readers' offsets within the retention.
-	MarksPerRetention = 10
 )
 
 func checkRetention(text string) error {

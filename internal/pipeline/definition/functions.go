@@ -2,7 +2,6 @@ package definition
 
 import (
 	"cmp"
-	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
@@ -14,8 +13,6 @@ const (
 	// KeySinkOrder is the key of order_by in a sink of events.
 	KeySinkOrder    = "order.by"
 	orderColumnsMax = 16
-	// ShortestHold is how long a step must hold its task before the status names it.
-	ShortestHold = 3 * time.Second
 )
 
 // RunsFunction reports whether the keys of a step are those of a user's function.

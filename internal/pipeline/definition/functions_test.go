@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// FileWith returns a pipeline with some steps, a copy, and further targets.
+// fileWith returns a pipeline with some steps, a copy, and further targets.
 func fileWith(steps, targets string) string {
 	return fmt.Sprintf(`{pipeline: p, sources: [{name: db, url: 'postgres://u@db/shop'}], steps: [%s],
 		targets: [{name: dw, url: 'postgres://u@dw/copy'}, %s]}`, steps, targets)

@@ -3,7 +3,6 @@ package definition
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/api"
@@ -13,10 +12,7 @@ import (
 // as a source of records, so its targets need no code of their own. The owner's requests include it.
 
 const (
-	CarrierSuffix    = "-reports"
-	CarrierStartTime = 30 * time.Second
-	// CarrierDrainTime limits the wait of an edit that removes the reports.
-	CarrierDrainTime = 15 * time.Second
+	CarrierSuffix = "-reports"
 )
 
 // ReportsTopic names the topic to which a pipeline's functions report.

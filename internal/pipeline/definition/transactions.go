@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/api"
@@ -14,8 +13,6 @@ import (
 
 const (
 	perChange, PerTransaction = "change", "transaction"
-	// DescribeTime bounds the plan's wait for the start of a function.
-	DescribeTime = 10 * time.Second
 )
 
 // TakesTransactions reports whether the target's function gets whole transactions.

@@ -77,7 +77,7 @@ func (x *expansion) add(role, part, label string, c definition.Settings) (topic 
 	return x.TopicPrefix + name
 }
 
-// AddSource adds a source with the pipeline's steps, and returns the topic of their results.
+// addSource adds a source with the pipeline's steps, and returns the topic of their results.
 func (x *expansion) addSource(s definition.Source) (topic string) {
 	c, steps := x.SourceConfig(s, x.TopicPrefix), definition.StepsOf(s.Name, "", x.Spec.Steps)
 	topic = x.add(api.RoleSource, s.Name, s.Name, c)
@@ -121,7 +121,7 @@ func (x *expansion) addSteps(part, prefix string, steps []definition.Step, topic
 	return topic
 }
 
-// AddTarget adds a target with its steps. streams has the topic of each source.
+// addTarget adds a target with its steps. streams has the topic of each source.
 func (x *expansion) addTarget(t definition.Target, streams []string) {
 	steps := t.AllSteps(definition.AnySource)
 	outside := len(steps) - t.InsideSink(steps)

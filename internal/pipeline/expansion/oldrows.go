@@ -4,12 +4,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/stored"
-	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // WithOldRows returns members whose steps have transform.old.rows, and whether any has lacked it.
@@ -39,6 +37,3 @@ func oldRowsKey(d *definition.Definition, m stored.Member, step definition.Step)
 	}
 	return ""
 }
-
-// LacksOldValues reports whether a problem concerns updates without their old values.
-func LacksOldValues(p health.Problem) bool { return p.Code == connectors.CodeOldValuesMissing }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/config"
@@ -62,11 +61,9 @@ func PaddingFinding(t definition.Target, columns []string, exists bool) connecto
 	}
 }
 
-// PaddingCheckEvery is long, because each check reads the catalogs of the sources.
-const PaddingCheckEvery = time.Hour
-
-// EnumerateColumns lists schema.table.column names, which are grouped by table. Unlike enumerate, it
-// has room for all columns of a small schema, because a user must know each of them.
+// EnumerateColumns lists schema.table.column names, which are grouped by table. Unlike
+// definition.Enumerate, it has room for all columns of a small schema, because a user must know
+// each of them.
 func EnumerateColumns(names []string) string {
 	const columnsMax = 40
 	var list []string

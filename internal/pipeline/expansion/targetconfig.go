@@ -27,6 +27,7 @@ func addSourceSystem(d *definition.Definition, t definition.Target, c definition
 }
 
 // TargetConfig returns the keys of a target's sink, without its steps. streams are its input topics.
+// A target of events gets only the keys before EventConfig.
 func (d *Blueprint) TargetConfig(t definition.Target, streams []string) definition.Settings {
 	names := d.NamingOf(t)
 	c := t.Endpoint.Target.Config(connectors.TargetRequest{

@@ -18,6 +18,9 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
+// skippedRowsMax bounds the rows that one incident names.
+const skippedRowsMax = 10
+
 // ParkedGroup has the queues of one table in one member.
 type ParkedGroup struct {
 	Holder stored.Member
@@ -128,8 +131,8 @@ func (g ParkedGroup) skippedRows() string {
 			rows, isBehindHold = append(rows, "transaction "+q.Row), isBehindHold || q.Key == ""
 		}
 	}
-	if more := len(rows) - status.SkippedRowsMax; more > 0 {
-		rows = append(rows[:status.SkippedRowsMax], fmt.Sprintf("and %d more", more))
+	if more := len(rows) - skippedRowsMax; more > 0 {
+		rows = append(rows[:skippedRowsMax], fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(rows, "; ")
 }

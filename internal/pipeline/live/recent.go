@@ -3,11 +3,9 @@ package live
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/control"
-	"github.com/millrace/millrace/internal/pipeline/definition"
 )
 
 // ShowRecentChecks adds the state of the checks of changed keys to the tables of a status.
@@ -40,17 +38,4 @@ func describeRecent(r control.Recent, sweep *api.TableProof) *api.RecentCheck {
 		return nil
 	}
 	return &out
-}
-
-// SumUpRecentChecks returns the age of the oldest change that waits for its check, and the number of
-// tables with changes that only a sweep covers.
-func SumUpRecentChecks(tables []api.PipelineTable) (age time.Duration, leftToSweep int) {
-	for _, t := range tables {
-		check := cmp.Or(t.RecentCheck, &api.RecentCheck{})
-		if check.WaitingSinceUnixMS > 0 {
-			age = max(age, time.Since(time.UnixMilli(check.WaitingSinceUnixMS)))
-		}
-		leftToSweep += definition.Count(check.LeftToSweep != "")
-	}
-	return age, leftToSweep
 }

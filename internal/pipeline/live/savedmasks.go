@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/pipeline/stored"
@@ -22,11 +21,4 @@ func HidesMore(before, after []stored.MaskStep, saved guard.SavedTable) bool {
 		}
 	}
 	return false
-}
-
-// IsExplainedByLostLog reports whether a lost log has left so few changed rows that a new version of a
-// function is not their cause. The saved rows may then be the only ones left.
-func IsExplainedByLostLog(c control.Copy) bool {
-	changed := c.Repaired.Changed + c.Found.Changed
-	return c.Cause == control.LostLog && c.Found.Exists() && guard.SafeCopyRows(changed) <= c.Found.CopyRows
 }

@@ -14,10 +14,7 @@ import (
 )
 
 const (
-	SyncRound = time.Second
-	SyncPoll  = 100 * time.Millisecond
-	// ProbeTime limits the look at the copies with which a wait begins.
-	ProbeTime = 5 * time.Second
+	SyncPoll = 100 * time.Millisecond
 )
 
 // SignalSync returns only refusals. A source that is too busy to answer gets the signal again in the next round.

@@ -1,11 +1,13 @@
 package monitor
 
 import (
+	"cmp"
+	"time"
+
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/incidents"
-	"github.com/millrace/millrace/internal/pipeline/live"
 	"github.com/millrace/millrace/internal/telemetry/obs"
 )
 
@@ -60,7 +62,7 @@ func (s *Monitor) Collect(emit obs.Emit) {
 		}
 		b := s.live.BoardOf(name)
 		b.ShowRecentChecks(status.Tables, o.RecordSources())
-		age, leftToSweep := live.SumUpRecentChecks(status.Tables)
+		age, leftToSweep := sumUpRecentChecks(status.Tables)
 		emit(metricCheckAge, age.Seconds(), name)
 		emit(metricLeftToSweep, float64(leftToSweep), name)
 		b.ReadHistory(func(h *incidents.History) {
@@ -78,4 +80,17 @@ func (s *Monitor) Collect(emit obs.Emit) {
 			emit(metricRetained, float64(bytes), name, source)
 		}
 	}
+}
+
+// sumUpRecentChecks returns the age of the oldest change that waits for its check, and the number of
+// tables with changes that only a sweep covers.
+func sumUpRecentChecks(tables []api.PipelineTable) (age time.Duration, leftToSweep int) {
+	for _, t := range tables {
+		check := cmp.Or(t.RecentCheck, &api.RecentCheck{})
+		if check.WaitingSinceUnixMS > 0 {
+			age = max(age, time.Since(time.UnixMilli(check.WaitingSinceUnixMS)))
+		}
+		leftToSweep += definition.Count(check.LeftToSweep != "")
+	}
+	return age, leftToSweep
 }

@@ -19,6 +19,9 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
+// unapprovedEvery is the shortest time between two surveys for a pipeline's status.
+const unapprovedEvery = 15 * time.Second
+
 // columnsByTable has column names by schema.table.
 type columnsByTable = map[string][]string
 
@@ -106,10 +109,18 @@ func (s *Planner) HeldBack(p *stored.Pipeline) []connectors.Finding {
 			columns, err := s.PresentColumns(context.Background(), p.Spec)
 			s.surveys.mu.Lock()
 			defer s.surveys.mu.Unlock()
-			if last.due = time.Now().Add(definition.UnapprovedEvery); err == nil { // the source's task reports its errors
+			if last.due = time.Now().Add(unapprovedEvery); err == nil { // the source's task reports its errors
 				last.columns = columns
 			}
 		}()
 	}
 	return unapproved(p.Spec, last.columns)
+}
+
+// checkHeldBack names the tables and columns that wait for an approval.
+func (s *Planner) checkHeldBack(ctx context.Context, p *planRun) {
+	if p.Spec.Approved != nil {
+		present, _ := s.PresentColumns(ctx, p.Spec) // the survey has reported any error
+		p.add(api.SeverityWarning, "on_new", unapproved(p.Spec, present)...)
+	}
 }

@@ -1,4 +1,5 @@
 // Package planning checks a change against its sources and targets, and describes its effects.
 //
-// A check is a method of planRun that adds findings. Planner.PlanChange calls all checks.
+// A check adds findings to a planRun. It is a method of that type, or of Planner if it needs the
+// cluster. Planner.PlanChange calls the checks, and skips most of them after an error.
 package planning

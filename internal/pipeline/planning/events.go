@@ -1,7 +1,6 @@
 package planning
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
@@ -108,13 +107,5 @@ func (p *planRun) checkLiterals(t definition.Target, table int, row []mapping.Co
 				Message: fmt.Sprintf("The condition takes column %s of table %s for %s, but it is %s.", l.Column, name, given, has),
 			})
 		}
-	}
-}
-
-// checkHeldBack names the tables and columns that wait for an approval.
-func (s *Planner) checkHeldBack(ctx context.Context, p *planRun) {
-	if p.Spec.Approved != nil {
-		present, _ := s.PresentColumns(ctx, p.Spec) // the survey has reported any error
-		p.add(api.SeverityWarning, "on_new", unapproved(p.Spec, present)...)
 	}
 }

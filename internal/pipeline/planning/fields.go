@@ -83,7 +83,7 @@ func (p *planRun) rewriteProblems() {
 		if problem.Field != "" {
 			continue
 		}
-		if m := p.Next.ConnectorOf(problem.Part); m.Name != "" {
+		if m := p.Next.End(problem.Part); m.Name != "" {
 			problem = wordings[m.Name].RewriteProblem(problem)
 		}
 		if problem.Severity == api.SeverityError {

@@ -146,14 +146,3 @@ func (s *Planner) notePolledTables(p *planRun) {
 		}
 	}
 }
-
-// noteRoutine adds a note that every pipeline with such a part gets.
-func (p *planRun) noteRoutine(part, message string) {
-	p.out.Problems = append(p.out.Problems, api.PipelineProblem{
-		Severity: api.SeverityNote, Part: part, Message: message, Routine: true,
-	})
-}
-
-func (p *planRun) note(part, message string) {
-	p.out.Problems = append(p.out.Problems, api.PipelineProblem{Severity: api.SeverityNote, Part: part, Message: message})
-}

@@ -55,7 +55,7 @@ func (p *planRun) checkOldValues(r oldValueReader, table int) {
 
 // findUndeclared sets p.undeclared. If no worker can describe a function, the status reports its gap.
 func (s *Planner) findUndeclared(ctx context.Context, p *planRun) {
-	ctx, cancel := context.WithTimeout(ctx, definition.DescribeTime)
+	ctx, cancel := context.WithTimeout(ctx, describeTime)
 	defer cancel()
 	p.undeclared = map[string]bool{}
 	for _, step := range definition.EveryStep(p.Spec) {

@@ -2,50 +2,15 @@ package planning
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/definition"
-	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/pipeline/revision"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
-
-// releaseTime bounds the wait for a target that is down when its pipeline is deleted.
-const releaseTime = 10 * time.Second
-
-// ReleaseTables tells the targets that a pipeline was deleted. It must run before cleanTargets.
-func ReleaseTables(ctx context.Context, p *stored.Pipeline) (left []api.Leftover) {
-	for _, m := range p.With(api.RoleTarget) {
-		if m.AsTarget().Events || m.AsTarget().Log {
-			continue
-		}
-		if err := releaseTables(ctx, m, p.CutOver); err != nil {
-			left = append(left, api.Leftover{
-				Message: fmt.Sprintf("The target %q still records the pipeline as the owner of its tables: %v", m.Part, err),
-				Fix:     "A pipeline with another name needs the take_over that its plan names.",
-			})
-		}
-	}
-	return left
-}
-
-func releaseTables(ctx context.Context, m stored.Member, cutOver bool) error {
-	ctx, cancel := context.WithTimeout(ctx, releaseTime)
-	defer cancel()
-	if cutOver { // it may have failed, or an earlier release has made it
-		if err := m.RecordCutover(ctx, guard.HandedOver); err != nil {
-			return err
-		}
-	}
-	return stored.CallAs(m, func(sink contract.TableReleaser, c definition.Settings) error {
-		return sink.ReleaseTables(ctx, c)
-	})
-}
 
 // ownedTables are the planned tables that a target refuses for one reason.
 type ownedTables struct {
@@ -93,7 +58,7 @@ func (p *planRun) recordDecides(t definition.Target, table api.PlannedTable) boo
 	})
 }
 
-// PrepareReverse is prepare for a pipeline back. The user's --reverse is the take-over of the
+// PrepareReverse is Reviser.Prepare for a pipeline back. The user's --reverse is the take-over of the
 // originals that an earlier cut-over has handed to the application.
 func (s *Planner) PrepareReverse(ctx context.Context, spec api.PipelineSpec, copies Copies) (*revision.Change, error) {
 	c, err := s.reviser.Prepare(ctx, spec)

@@ -203,6 +203,7 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 	return p.out
 }
 
+// add adds findings to the plan. part names a source, target or step, or a key of the file.
 func (p *planRun) add(severity, part string, findings ...connectors.Finding) {
 	for _, f := range findings {
 		if f.Action == connectors.ActionExclude { // no command can change a pipeline that is only planned
@@ -530,4 +531,15 @@ func (p *planRun) checkCollisions(ctx context.Context, foreign map[string]string
 			owners[location], shards[location] = writer, p.Spec.ShardColumn != ""
 		}
 	}
+}
+
+func (p *planRun) note(part, message string) {
+	p.out.Problems = append(p.out.Problems, api.PipelineProblem{Severity: api.SeverityNote, Part: part, Message: message})
+}
+
+// noteRoutine adds a note that every pipeline with such a part gets.
+func (p *planRun) noteRoutine(part, message string) {
+	p.out.Problems = append(p.out.Problems, api.PipelineProblem{
+		Severity: api.SeverityNote, Part: part, Message: message, Routine: true,
+	})
 }

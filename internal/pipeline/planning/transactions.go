@@ -4,11 +4,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 )
+
+// describeTime bounds the plan's wait for the start of a function.
+const describeTime = 10 * time.Second
 
 // checkTransactions checks the function targets that are new, or have another function or per.
 func (s *Planner) checkTransactions(ctx context.Context, p *planRun) {
@@ -33,7 +37,7 @@ func (s *Planner) checkFunctionKind(ctx context.Context, p *planRun, t definitio
 	if s.TakesTransactions == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, definition.DescribeTime)
+	ctx, cancel := context.WithTimeout(ctx, describeTime)
 	defer cancel()
 	steps := t.AllSteps(definition.AnySource)
 	takes, err := s.TakesTransactions(ctx, steps[len(steps)-1].Keys)

@@ -65,7 +65,7 @@ func (s site) identify(ctx context.Context) (id string) {
 	return id
 }
 
-// LookUp returns the servers' IP addresses with their ports. It returns none for a name that only a
+// lookUp returns the servers' IP addresses with their ports. It returns none for a name that only a
 // tunnel can resolve. A socket counts as this machine.
 func lookUp(ctx context.Context, a *definition.Location) (sockets []string) {
 	for _, one := range a.Hosts() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
@@ -13,9 +14,11 @@ import (
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/pipeline/planning"
 	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // forgetContracts deletes the contracts under a pipeline's name, so that its successor inherits no
@@ -120,3 +123,35 @@ func (s *Runner) releaseTopics(ctx context.Context, p *stored.Pipeline, remove b
 	}
 	return left
 }
+
+// releaseTargets tells the targets that a pipeline was deleted. It must run before cleanTargets.
+func releaseTargets(ctx context.Context, p *stored.Pipeline) (left []api.Leftover) {
+	for _, m := range p.With(api.RoleTarget) {
+		if m.AsTarget().Events || m.AsTarget().Log {
+			continue
+		}
+		if err := releaseTables(ctx, m, p.CutOver); err != nil {
+			left = append(left, api.Leftover{
+				Message: fmt.Sprintf("The target %q still records the pipeline as the owner of its tables: %v", m.Part, err),
+				Fix:     "A pipeline with another name needs the take_over that its plan names.",
+			})
+		}
+	}
+	return left
+}
+
+func releaseTables(ctx context.Context, m stored.Member, cutOver bool) error {
+	ctx, cancel := context.WithTimeout(ctx, releaseTime)
+	defer cancel()
+	if cutOver { // it may have failed, or an earlier release has made it
+		if err := m.RecordCutover(ctx, guard.HandedOver); err != nil {
+			return err
+		}
+	}
+	return stored.CallAs(m, func(sink contract.TableReleaser, c definition.Settings) error {
+		return sink.ReleaseTables(ctx, c)
+	})
+}
+
+// releaseTime bounds the wait for a target that is down when its pipeline is deleted.
+const releaseTime = 10 * time.Second

@@ -5,7 +5,6 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
-	"github.com/millrace/millrace/internal/pipeline/planning"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
@@ -60,7 +59,7 @@ func (s *Runner) finishDelete(ctx context.Context, p *stored.Pipeline) (left []a
 				"%q: %v. Try again, or delete it without --clean", name, m.Part, err)
 		}
 	}
-	left = append(left, planning.ReleaseTables(ctx, p)...)
+	left = append(left, releaseTargets(ctx, p)...)
 	left = append(left, s.live.SavedBookOf(name).Leftovers()...)
 	if clean {
 		left = append(left, cleanTargets(ctx, p)...)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
@@ -16,6 +17,11 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/revision"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
+
+// carrierDrainTime limits the wait of an edit that removes the reports.
+const carrierDrainTime = 15 * time.Second
+
+const carrierStartTime = 30 * time.Second
 
 // refuseCarrier refuses the edit or deletion of a carrier that its owner still needs.
 func (s *Runner) refuseCarrier(name string) error {
@@ -51,7 +57,7 @@ func (s *Runner) putCarrier(ctx context.Context, c *revision.Change) error {
 // awaitCarrier waits until a new carrier reads its topic. Earlier reports would count as its first
 // load, which notifications leave out.
 func (s *Runner) awaitCarrier(ctx context.Context, owner string) error {
-	ctx, cancel := context.WithTimeout(ctx, definition.CarrierStartTime)
+	ctx, cancel := context.WithTimeout(ctx, carrierStartTime)
 	defer cancel()
 	for {
 		if p := s.live.CarrierOf(owner); p != nil && s.live.Observe(p).Runs(p.With(api.RoleSource)[0]) {
@@ -83,7 +89,7 @@ func (s *Runner) retireCarrier(ctx context.Context, owner string) []api.Leftover
 
 // drainCarrier reports whether the last reports of a pipeline arrive in time.
 func (s *Runner) drainCarrier(ctx context.Context, owner string) bool {
-	ctx, cancel := context.WithTimeout(ctx, definition.CarrierDrainTime)
+	ctx, cancel := context.WithTimeout(ctx, carrierDrainTime)
 	defer cancel()
 	for s.mayStillReport(owner) {
 		if backoff.Sleep(ctx, live.SyncPoll) != nil {

@@ -185,7 +185,7 @@ func (o Observation) exampleKeys(m stored.Member, p health.Problem) (keys []stri
 	return keys
 }
 
-// KeptNotes names the copies whose rows a user has chosen to keep.
+// keptNotes names the copies whose rows a user has chosen to keep.
 func (o Observation) keptNotes() (notes []string) {
 	kinds := map[control.Kept]string{
 		{Extra: true}: "delete", {Changed: true}: "overwrite", {Extra: true, Changed: true}: "delete or overwrite",

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/transform"
@@ -16,6 +17,9 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
+
+// shortestHold is how long a step must hold its task before the status names it.
+const shortestHold = 3 * time.Second
 
 // HostedFunction is a user's function with the connector that runs it. A connector runs at most one.
 type HostedFunction struct {
@@ -103,7 +107,7 @@ func (o Observation) holdNote(f HostedFunction) string {
 // isHeld reports whether a whole task has waited for its function for a noticeable time.
 func isHeld(task api.TaskProgress) bool {
 	return slices.ContainsFunc(task.WaitingTables, func(w api.WaitingTable) bool {
-		return w.Table == "" && w.LagMS >= definition.ShortestHold.Milliseconds()
+		return w.Table == "" && w.LagMS >= shortestHold.Milliseconds()
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/expansion"
 	"github.com/millrace/millrace/internal/pipeline/stored"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // repeatedCallNotes says how many rows each function gets again from the running reloads. A table's
@@ -74,7 +75,7 @@ func (o Observation) describeRepeatedCalls(c expansion.Caller, tables []string, 
 	return note
 }
 
-// enumNotes is checkEnums for the status, which does not know the columns.
+// enumNotes names the steps and audit logs that see ENUM and SET values as numbers.
 func enumNotes(p *stored.Pipeline) []string {
 	if p.Spec.Enums != "" || !slices.ContainsFunc(p.Members,
 		func(m stored.Member) bool { return m.AsSource().NumbersEnums }) {
@@ -94,7 +95,7 @@ func enumNotes(p *stored.Pipeline) []string {
 // notesOldValues reports whether a member lacks old values that it only passes on, marked as unknown.
 // Its receiver may not need them, so the pipeline is not degraded.
 func (o Observation) notesOldValues(m stored.Member) bool {
-	if !slices.ContainsFunc(o.Reports[m.Name].Problems, expansion.LacksOldValues) {
+	if !slices.ContainsFunc(o.Reports[m.Name].Problems, lacksOldValues) {
 		return false
 	}
 	if templates := m.AsTarget().Templates; templates != nil {
@@ -112,7 +113,7 @@ func (o Observation) oldValueNotes() (notes []string) {
 	for _, m := range o.Members {
 		var tables []string
 		for _, p := range o.Reports[m.Name].Problems {
-			if expansion.LacksOldValues(p) {
+			if lacksOldValues(p) {
 				tables = append(tables, p.Table)
 			}
 		}
@@ -266,3 +267,6 @@ func (o Observation) transactionNotes() (notes []string) {
 	}
 	return notes
 }
+
+// lacksOldValues reports whether a problem concerns updates without their old values.
+func lacksOldValues(p health.Problem) bool { return p.Code == connectors.CodeOldValuesMissing }

@@ -13,7 +13,6 @@ import (
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/definition"
-	"github.com/millrace/millrace/internal/pipeline/expansion"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
@@ -69,9 +68,6 @@ const (
 
 	SkipCommand  = "millrace pipeline parked skip"
 	retryCommand = "millrace pipeline parked retry"
-
-	// SkippedRowsMax bounds the rows that one incident names.
-	SkippedRowsMax = 10
 )
 
 // LimitToTarget adds a target to the retry and skip commands in a text. A task cannot do that, because
@@ -90,7 +86,7 @@ func (o Observation) Concerns(m stored.Member) []health.Problem {
 	}
 	adviseOnFunction(o.Pipeline, m, problems)
 	if o.notesOldValues(m) {
-		problems = slices.DeleteFunc(problems, expansion.LacksOldValues)
+		problems = slices.DeleteFunc(problems, lacksOldValues)
 	}
 	removed, selected := map[string]bool{}, definition.Selection(o.Spec)
 	for _, task := range o.Reports[m.Name].Tasks {
@@ -174,6 +170,9 @@ func (o Observation) ProblemOf(m stored.Member, p health.Problem) api.PipelinePr
 	})
 }
 
+// problems returns the problems that make the pipeline degraded or failed, and that become incidents.
+// "pipeline wait" and the controller see only Concerns. A warning that changes no state belongs in
+// FullStatus.
 func (o Observation) problems() []api.PipelineProblem {
 	problems := []api.PipelineProblem{}
 	for _, m := range o.Members {

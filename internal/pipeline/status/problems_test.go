@@ -59,7 +59,7 @@ func TestOldValueNoteHasStatement(t *testing.T) {
 	t.Parallel()
 	p := fixture.Expand(t, fixture.Parse(t, fileWithFunctionTarget))
 	report := stored.Report{Problems: []health.Problem{{Code: connectors.CodeOldValuesMissing, Table: "public.Orders"}}}
-	reports := map[string]stored.Report{p.ConnectorOf("ship").Name: report}
+	reports := map[string]stored.Report{p.End("ship").Name: report}
 	notes := Observation{Pipeline: p, Reports: reports}.oldValueNotes()
 	if len(notes) != 1 || !strings.Contains(notes[0], `ALTER TABLE "public"."Orders" REPLICA IDENTITY FULL;`) {
 		t.Errorf("got %q", notes)

@@ -25,7 +25,7 @@ type SweepLimits struct {
 	Servers       map[string]control.Server
 }
 
-// SweepLimitsOf takes Service.SweepRates.
+// SweepLimitsOf returns the limits of a pipeline's sweep. rates has the budgets of servers.
 func SweepLimitsOf(p *stored.Pipeline, rates map[string]int) SweepLimits {
 	if own := p.Verify().RowsPerSecond; own > 0 {
 		return SweepLimits{RowsPerSecond: own}

@@ -59,7 +59,7 @@ func tablesQuotingUser(problems []health.Problem) map[string]bool {
 // rewriteWarnings returns the warnings of chores in the file's words.
 func (o Observation) rewriteWarnings(warnings []api.PipelineProblem) (rewritten []api.PipelineProblem) {
 	for _, p := range warnings {
-		rewritten = append(rewritten, o.wordingOf(o.ConnectorOf(p.Part)).RewriteProblem(p))
+		rewritten = append(rewritten, o.wordingOf(o.End(p.Part)).RewriteProblem(p))
 	}
 	return rewritten
 }

@@ -23,7 +23,7 @@ func TestStatusRewordsManyTables(t *testing.T) {
 		report.Problems = append(report.Problems, health.Problem{Table: name, Message: advice})
 	}
 	report.Problems[0].Code = connectors.CodeStepFails
-	reports := map[string]stored.Report{p.ConnectorOf("copy").Name: report}
+	reports := map[string]stored.Report{p.End("copy").Name: report}
 	status := Observation{Pipeline: p, Reports: reports, Wordings: NewWordings(p, reports)}.Status()
 	if got := status.Tables[0].Cause; got != advice {
 		t.Errorf("a function's error became %q", got)

@@ -100,16 +100,6 @@ func HasNewNames(before, after []string) bool {
 	return slices.ContainsFunc(after, func(name string) bool { return !slices.Contains(before, name) })
 }
 
-// ConnectorOf returns the source or sink with a name in the spec, or the zero Member.
-func (p *Pipeline) ConnectorOf(part string) Member {
-	for _, m := range p.Members {
-		if m.Part == part && m.Role != api.RoleStep {
-			return m
-		}
-	}
-	return Member{}
-}
-
 // SplitRoute returns the user's steps whose results a sink reads from Kafka, and the sink's own steps.
 func (p *Pipeline) SplitRoute(sink Member) (stored, inSink []definition.Step) {
 	for _, step := range p.Route(definition.AnySource, sink.Part) {

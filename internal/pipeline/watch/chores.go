@@ -127,7 +127,7 @@ type cachedPipeline struct {
 	index    uint64
 }
 
-// get is Service.Get, but the caller must not change the result.
+// get is live.Pipelines.Get, but the caller must not change the result.
 func (c *cachedPipeline) get(s *Leader, name string) (p *stored.Pipeline, err error) {
 	cluster, ok := s.cluster.(live.IndexedCluster)
 	if !ok {

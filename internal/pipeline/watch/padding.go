@@ -14,6 +14,9 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
+// paddingCheckEvery is long, because each check reads the catalogs of the sources.
+const paddingCheckEvery = time.Hour
+
 // paddingWatch warns of the targets for analytics that have the padded form of an earlier release.
 type paddingWatch struct {
 	index uint64
@@ -45,7 +48,7 @@ func (w *paddingWatch) check(ctx context.Context, p *stored.Pipeline, b *live.Bo
 			})
 		}
 	}
-	w.next = now.Add(expansion.PaddingCheckEvery)
+	w.next = now.Add(paddingCheckEvery)
 	b.SetWarnings(live.PaddingChore, warnings)
 	return nil
 }

@@ -247,7 +247,7 @@ func (w *watcher) noteSavedRows(changes []control.Transition) {
 			continue
 		}
 		hasNewFunction := before.Version != after.Version && before.Connectors != control.Connectors{}
-		isMasked := hasNewFunction && !live.IsExplainedByLostLog(before)
+		isMasked := hasNewFunction && !isExplainedByLostLog(before)
 		if isReloaded && !isMasked {
 			w.board.ReadHistory(func(h *incidents.History) {
 				isMasked = h.IsMaskedSince(t.ID.Target, t.ID.Table, before.Loads.ReloadedUnixMS)
@@ -259,4 +259,11 @@ func (w *watcher) noteSavedRows(changes []control.Transition) {
 			w.saved.Change(isOfCopy, func(e *live.SavedEntry) { e.Masked = true })
 		}
 	}
+}
+
+// isExplainedByLostLog reports whether a lost log has left so few changed rows that a new version of a
+// function is not their cause. The saved rows may then be the only ones left.
+func isExplainedByLostLog(c control.Copy) bool {
+	changed := c.Repaired.Changed + c.Found.Changed
+	return c.Cause == control.LostLog && c.Found.Exists() && guard.SafeCopyRows(changed) <= c.Found.CopyRows
 }

@@ -10,15 +10,19 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
+// marksPerRetention is how often the trimmer notes the readers' offsets within the retention.
+const marksPerRetention = 10
+
+const defaultRetention = time.Hour
+
 // retention returns how long records stay after all readers have passed them. 0 leaves them to Kafka.
 func retention(p *stored.Pipeline) time.Duration {
 	if p.Spec.Retention == "" && p.Heals && p.CanReload() {
-		return definition.DefaultRetention
+		return defaultRetention
 	}
 	d, _ := time.ParseDuration(p.Spec.Retention) // off gives 0
 	return d
@@ -56,7 +60,7 @@ func (t *trimmer) trimIfDue(ctx context.Context, s *Leader, o status.Observation
 	if retention == 0 {
 		t.refusal = nil
 	}
-	if retention == 0 || now.Sub(t.last) < retention/definition.MarksPerRetention || !needsNoEarlierRecords(o) {
+	if retention == 0 || now.Sub(t.last) < retention/marksPerRetention || !needsNoEarlierRecords(o) {
 		return nil
 	}
 	// The lock keeps the records that a request has just chosen for a replay.

@@ -242,7 +242,7 @@ func configTerm(class, path, key string) term {
 	return term{}
 }
 
-// LookUp returns the term for a key of a transform connector.
+// lookUp returns the term for a key of a transform connector.
 func (s placedStep) lookUp(key string) term {
 	if _, ok := s.Config[key]; ok {
 		return term{Kind: termWritten, field: s.path + ".config." + key}

@@ -106,8 +106,8 @@ func (w Wording) Rewrite(text string) string {
 		before, after, _ := strings.Cut(text, found[0])
 		return w.Rewrite(before) + "A value is missing for " + w.nameKey(found[1]) + "." + w.Rewrite(after)
 	}
-	text = definition.NamePipeline(rephraser.Replace(text))
-	for _, m := range slices.Backward(definition.FindMentions(text)) {
+	text = namePipeline(rephraser.Replace(text))
+	for _, m := range slices.Backward(findMentions(text)) {
 		if t := w.vocabulary().LookUp(m.Key); t.replaces(m.Key) && !w.isTable(m.Key) {
 			text = text[:m.Start] + t.describe(m.Value) + text[m.End:]
 		}
@@ -172,7 +172,7 @@ var (
 func (w Wording) placeKeys(text string) string {
 	var sentences []string
 	keys := map[string][]string{}
-	for _, m := range definition.FindMentions(text) {
+	for _, m := range findMentions(text) {
 		switch t := w.vocabulary().LookUp(m.Key); {
 		case endsInConfig.MatchString(text[m.End:]):
 		case m.Value != "" && endsInSource.MatchString(text[m.End:]):

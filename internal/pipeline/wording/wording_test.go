@@ -33,7 +33,7 @@ func allWordings(t *testing.T) map[string][]Wording {
 		}
 		dir, _, _ := strings.Cut(path.Base(runtime.FuncForPC(reflect.ValueOf(expand).Pointer()).Name()), ".")
 		dir = strings.TrimSuffix(dir, "endpoint")
-		all[dir] = append(all[dir], NewWording(spec, fixture.Expand(t, spec).ConnectorOf(part), fixture.NoTables))
+		all[dir] = append(all[dir], NewWording(spec, fixture.Expand(t, spec).End(part), fixture.NoTables))
 	}
 	spec := fixture.Parse(t, fixture.FileWithSteps)
 	for _, m := range fixture.Expand(t, spec).With(api.RoleStep) {
@@ -213,7 +213,7 @@ func TestEachExpandedKeyHasField(t *testing.T) {
 func TestAdvicePlacesKeysWithoutField(t *testing.T) {
 	t.Parallel()
 	spec := fixture.Parse(t, fixture.FileWithSteps)
-	w := NewWording(spec, fixture.Expand(t, spec).ConnectorOf("copy"), fixture.NoTables)
+	w := NewWording(spec, fixture.Expand(t, spec).End("copy"), fixture.NoTables)
 	for fix, want := range map[string]string{
 		"set rounding.enabled=true":                   "takes rounding.enabled under targets[0].config.",
 		"set toast.mode=read in the source":           "takes toast.mode under the source's config.",

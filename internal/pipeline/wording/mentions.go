@@ -1,4 +1,4 @@
-package definition
+package wording
 
 import (
 	"regexp"
@@ -29,8 +29,8 @@ var (
 	nounsOfData   = strings.Fields("collection column field file index row table tables topic value")
 )
 
-// NamePipeline replaces "the connector" by "the pipeline", whose user has created no connector.
-func NamePipeline(text string) string {
+// namePipeline replaces "the connector" by "the pipeline", whose user has created no connector.
+func namePipeline(text string) string {
 	for _, at := range slices.Backward(selfOrData.FindAllStringSubmatchIndex(text, -1)) {
 		if at[2] >= 0 {
 			text = text[:at[2]] + "pipeline" + text[at[3]:]
@@ -39,8 +39,8 @@ func NamePipeline(text string) string {
 	return text
 }
 
-// FindMentions returns the dotted names that a text uses as one would use a key.
-func FindMentions(text string) (found []mention) {
+// findMentions returns the dotted names that a text uses as one would use a key.
+func findMentions(text string) (found []mention) {
 	for _, at := range keyOrData.FindAllStringSubmatchIndex(text, -1) {
 		if at[2] < 0 {
 			continue

@@ -1,4 +1,4 @@
-package definition
+package wording
 
 import (
 	"strings"
@@ -11,7 +11,7 @@ func FuzzFindMentions(f *testing.F) {
 	f.Add("a.b: Key (x)=(in c.d) '\xff")
 	f.Fuzz(func(t *testing.T, text string) {
 		end := 0
-		for _, m := range FindMentions(text) {
+		for _, m := range findMentions(text) {
 			if m.Start < end || text[m.Start:m.End] != strings.TrimSuffix(m.Key+"="+m.Value, "=") {
 				t.Fatalf("%q has no mention %+v after byte %d", text, m, end)
 			}
