@@ -4,10 +4,12 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -29,72 +31,86 @@ type offsetHolder interface {
 	HoldsOffsets(ctx context.Context, committed map[connectors.TopicPartition]int64) bool
 }
 
+// targetCheck finds out whether a pipeline's target has lost commits. It belongs to the loop's goroutine.
+type targetCheck struct {
+	runner.Deps
+	task    connectors.SinkTask
+	tables  *catalog
+	offsets *offsetKeeper
+	// requested is true if a wait needs a check.
+	requested *atomic.Bool
+
+	// confirmed is the time of the last check of the target.
+	confirmed  time.Time
+	checkPacer backoff.Pacer
+}
+
 // confirmTarget ends a pipeline's sink whose target has lost commits, for example by a restore.
 // Without new records, nothing else would show that. It runs before the first record, and before
 // each answer to a sync event.
 //
 // A comparison sends many sync events, so slow checks are left out for a while. The report says so,
 // and a wait then requests a check.
-func (l *loop) confirmTarget(ctx context.Context) error {
-	if l.Pipeline == "" || l.Settings.Events || l.open.staged {
+func (c *targetCheck) confirmTarget(ctx context.Context, isStaged bool) error {
+	if c.Pipeline == "" || c.Settings.Events || isStaged {
 		return nil
 	}
-	isDue := len(l.tables.sourcesOfNewSyncs()) > 0 || time.Since(l.confirmed) >= confirmEvery
-	if !l.requests.check.Load() && (!isDue || l.checkPacer.Paused()) {
-		l.tables.noteSkippedCheck()
-		return l.askTarget(ctx, false)
+	isDue := len(c.tables.sourcesOfNewSyncs()) > 0 || time.Since(c.confirmed) >= confirmEvery
+	if !c.requested.Load() && (!isDue || c.checkPacer.Paused()) {
+		c.tables.noteSkippedCheck()
+		return c.askTarget(ctx, false)
 	}
 	began := time.Now()
-	if err := l.askTarget(ctx, true); err != nil {
+	if err := c.askTarget(ctx, true); err != nil {
 		return err
 	}
-	l.checkPacer.Record(began)
-	l.confirmed = time.Now()
-	l.requests.check.Store(false)
-	l.tables.noteCheck()
+	c.checkPacer.Record(began)
+	c.confirmed = time.Now()
+	c.requested.Store(false)
+	c.tables.noteCheck()
 	return nil
 }
 
 // askTarget runs the sink's check, or else compares the offsets. now is that of confirmer.
-func (l *loop) askTarget(ctx context.Context, now bool) error {
-	if task, ok := l.task.(confirmer); ok {
-		if err := l.Lease.Check(); err != nil {
+func (c *targetCheck) askTarget(ctx context.Context, now bool) error {
+	if task, ok := c.task.(confirmer); ok {
+		if err := c.Lease.Check(); err != nil {
 			return connectors.Retriable(err)
 		}
-		defer l.Live.Call(runner.WaitFlush)()
+		defer c.Live.Call(runner.WaitFlush)()
 		return task.ConfirmTarget(ctx, now)
 	}
-	if !now || l.offsets.own == nil || l.holdsOffsets(ctx) {
+	if !now || c.offsets.own == nil || c.holdsOffsets(ctx) {
 		return nil
 	}
-	return l.confirmOffsets(ctx)
+	return c.confirmOffsets(ctx)
 }
 
-func (l *loop) holdsOffsets(ctx context.Context) bool {
-	task, ok := l.task.(offsetHolder)
-	if !ok || len(l.offsets.done) == 0 {
+func (c *targetCheck) holdsOffsets(ctx context.Context) bool {
+	task, ok := c.task.(offsetHolder)
+	if !ok || len(c.offsets.done) == 0 {
 		return false
 	}
 	committed := map[connectors.TopicPartition]int64{}
-	for tp := range l.offsets.done {
-		committed[connectors.TopicPartition(tp)] = l.offsets.own[tp]
+	for tp := range c.offsets.done {
+		committed[connectors.TopicPartition(tp)] = c.offsets.own[tp]
 	}
-	defer l.Live.Call(runner.WaitFlush)()
+	defer c.Live.Call(runner.WaitFlush)()
 	return task.HoldsOffsets(ctx, committed)
 }
 
 // confirmOffsets restarts a sink whose target has lower offsets than it has committed. A Gatherer's
 // offsets prove nothing, but the request lets it check its target.
-func (l *loop) confirmOffsets(ctx context.Context) error {
-	_, gathers := l.task.(connectors.Gatherer)
+func (c *targetCheck) confirmOffsets(ctx context.Context) error {
+	_, gathers := c.task.(connectors.Gatherer)
 	var kept map[kafka.TopicPartition]int64
-	err := l.Settings.Retry.Do(ctx, func() (err error) {
-		kept, err = l.offsets.targetOffsets(ctx, slices.Collect(maps.Keys(l.offsets.done)))
+	err := c.Settings.Retry.Do(ctx, func() (err error) {
+		kept, err = c.offsets.targetOffsets(ctx, slices.Collect(maps.Keys(c.offsets.done)))
 		return err
 	})
-	for tp := range l.offsets.done {
-		if err == nil && !gathers && kept[tp] < l.offsets.own[tp] {
-			l.Logger.Warn("the target has lost commits; the task continues at the target's offset")
+	for tp := range c.offsets.done {
+		if err == nil && !gathers && kept[tp] < c.offsets.own[tp] {
+			c.Logger.Warn("the target has lost commits; the task continues at the target's offset")
 			return runner.ErrAgain
 		}
 	}

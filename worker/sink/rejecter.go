@@ -116,7 +116,8 @@ func (j *rejecter) reject(ctx context.Context, m *kafka.Fetched, nth int32, stag
 func (j *rejecter) fail(ctx context.Context, m kafka.Fetched, stage string, cause error) error {
 	policy := j.Settings.Dead
 	if !policy.TolerateAll && j.holder.superseded(&m) {
-		j.Logger.Warn("the sink skips a rejected record, because a reload replaces it", "offset", m.Offset, "err", cause)
+		j.Logger.Warn("the sink skips a rejected record, because a reload replaces it",
+			"offset", m.Offset, "err", cause)
 		policy.TolerateAll, policy.Log = true, false
 	}
 	dead, fatal := policy.Handle(m, stage, cause)

@@ -169,6 +169,7 @@ func Run(
 		Deps: d, admin: admin, tables: l.tables, holder: l.holder, offsets: l.offsets, writer: l, now: &l.now,
 		gathers: gathers,
 	}
+	l.check = &targetCheck{Deps: d, task: task, tables: l.tables, offsets: l.offsets, requested: &l.requests.check}
 	l.saved, l.requests.saved, l.spreading = saved, saved, spreading
 	l.open.reset()
 	l.startTracing(function)
@@ -266,6 +267,7 @@ type loop struct {
 	catcher  *catcher
 	rejecter *rejecter
 	letters  *deadLetters
+	check    *targetCheck
 	requests requests
 	saved    *savedRows // nil: the sink is no pipeline's, or a target of events
 	sharing  sharing
@@ -284,9 +286,6 @@ type loop struct {
 	open   uncommitted
 	// commitPoints are the offsets of the messages that the sink gets, after which it may commit.
 	commitPoints map[connectors.TopicPartition][]int64
-	// confirmed is the time of the last check of the target.
-	confirmed  time.Time
-	checkPacer backoff.Pacer
 
 	reader   reader
 	ahead    chan *input // the next input, while lookAhead reads it; nil: nothing is read ahead
@@ -357,7 +356,8 @@ func (l *loop) run(ctx context.Context) error {
 		if l.ends() {
 			return l.end(ctx)
 		}
-		if err := l.confirmTarget(ctx); err != nil { // after a start or a pause, writes could hide a loss
+		// After a start or a pause, writes could hide a loss.
+		if err := l.check.confirmTarget(ctx, l.open.staged); err != nil {
 			return err
 		}
 		for busy := true; busy; {

@@ -151,7 +151,7 @@ func (l *loop) tendTables(ctx context.Context, in *input) error {
 			return err
 		}
 	}
-	if err := l.confirmTarget(ctx); err != nil {
+	if err := l.check.confirmTarget(ctx, l.open.staged); err != nil {
 		return err
 	}
 	if err := l.tendSavedRows(ctx); err != nil {
