@@ -253,7 +253,7 @@ func (f *flow) wantsInput() bool {
 		return false
 	case f.isEmpty():
 		return true
-	case l.sharesLoad(), l.Settings.Linger > 0 && !f.read.hasBacklog():
+	case l.sharing.sharesLoad(), l.Settings.Linger > 0 && !f.read.hasBacklog():
 		return false
 	}
 	isLate := l.isSlow() || time.Since(q.movedAt) > fastPatience

@@ -44,7 +44,7 @@ func (l *loop) putAll(ctx context.Context, in *input) error {
 // put takes n messages of the input, from the first on, through to the target.
 func (l *loop) put(ctx context.Context, in *input, first, n int) error {
 	msgs := in.msgs[first : first+n]
-	helped, err := l.takeBlocks(ctx, msgs)
+	helped, err := l.sharing.takeBlocks(ctx, msgs, l.holder.catching)
 	switch {
 	case err != nil:
 		return err

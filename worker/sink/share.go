@@ -54,6 +54,8 @@ type loadSharer interface {
 
 // sharing is task 0's side of a shared load.
 type sharing struct {
+	runner.Deps
+	tables *catalog
 	// sharer is nil if the sink has no helpers.
 	sharer loadSharer
 	tp     kafka.TopicPartition
@@ -81,22 +83,24 @@ func isLoaded(m *kafka.Fetched) bool {
 }
 
 // beginSharing fences the helpers of an earlier task 0, also if this one has none.
-func (l *loop) beginSharing(ctx context.Context, mine []kafka.TopicPartition, hasHelpers bool) error {
-	sharer, ok := l.task.(loadSharer)
-	if !ok || l.Pipeline == "" || len(mine) != 1 || l.IsSpread {
+func (s *sharing) beginSharing(
+	ctx context.Context, task connectors.SinkTask, mine []kafka.TopicPartition, hasHelpers bool,
+) error {
+	sharer, ok := task.(loadSharer)
+	if !ok || s.Pipeline == "" || len(mine) != 1 || s.IsSpread {
 		return nil
 	}
 	if hasHelpers {
-		l.sharing = sharing{sharer: sharer, tp: mine[0], size: blockSizeOf(l.Deps, l.task)}
+		s.sharer, s.tp, s.size = sharer, mine[0], blockSizeOf(s.Deps, task)
 	}
-	defer l.Live.Call(runner.WaitOpen)()
+	defer s.Live.Call(runner.WaitOpen)()
 	return sharer.WithdrawLoad(ctx, connectors.TopicPartition(mine[0]))
 }
 
 // sharesLoad reports whether helpers may write rows. Task 0 then reads nothing ahead, because it takes
 // each block just before it writes it.
-func (l *loop) sharesLoad() bool {
-	return l.sharing.sharer != nil && (l.sharing.offered > 0 || l.tables.isInFirstLoad())
+func (s *sharing) sharesLoad() bool {
+	return s.sharer != nil && (s.offered > 0 || s.tables.isInFirstLoad())
 }
 
 func (c *catalog) isInFirstLoad() bool {
@@ -109,21 +113,22 @@ func (c *catalog) isInFirstLoad() bool {
 }
 
 // offerLoad renews the offer while a table is in its first load. A held table may lack events, so the
-// offer then stays behind, and helpers stop at the next event.
-func (l *loop) offerLoad(ctx context.Context) error {
-	s, t := &l.sharing, l.tables
-	if s.sharer == nil || l.open.staged || l.offsets.done[s.tp] == s.offered || len(t.holding)+len(t.paused) > 0 {
+// offer then stays behind, and helpers stop at the next event. hasQueued means that the target has
+// not got all messages that were read.
+func (s *sharing) offerLoad(ctx context.Context, done map[kafka.TopicPartition]int64, isStaged, hasQueued bool) error {
+	t := s.tables
+	if s.sharer == nil || isStaged || done[s.tp] == s.offered || len(t.holding)+len(t.paused) > 0 {
 		return nil
 	}
-	if !l.flow.isEmpty() { // task 0 has not taken the blocks of these messages
+	if hasQueued { // task 0 has not taken the blocks of these messages
 		return nil
 	}
-	if err := l.Lease.Check(); err != nil {
+	if err := s.Lease.Check(); err != nil {
 		return connectors.Retriable(err)
 	}
-	defer l.Live.Call(runner.WaitFlush)()
+	defer s.Live.Call(runner.WaitFlush)()
 	if t.isInFirstLoad() {
-		s.offered = l.offsets.done[s.tp]
+		s.offered = done[s.tp]
 		return s.sharer.OfferLoad(ctx, connectors.TopicPartition(s.tp), s.offered, s.size.blockOf(s.offered))
 	}
 	if s.offered == 0 {
@@ -134,18 +139,18 @@ func (l *loop) offerLoad(ctx context.Context) error {
 }
 
 // takeBlocks takes the blocks with loaded rows among the messages. A catch-up writes all rows again.
-func (l *loop) takeBlocks(ctx context.Context, msgs []kafka.Fetched) (*helpedBlocks, error) {
-	if l.sharing.offered == 0 || l.holder.catching {
+func (s *sharing) takeBlocks(ctx context.Context, msgs []kafka.Fetched, catching bool) (*helpedBlocks, error) {
+	if s.offered == 0 || catching {
 		return nil, nil
 	}
-	defer l.Live.Call(runner.WaitFlush)()
-	helped := &helpedBlocks{size: l.sharing.size, written: map[int32]bool{}}
+	defer s.Live.Call(runner.WaitFlush)()
+	helped := &helpedBlocks{size: s.size, written: map[int32]bool{}}
 	for i := range msgs {
 		block := helped.size.blockOf(msgs[i].Offset)
 		if _, taken := helped.written[block]; taken || !isLoaded(&msgs[i]) {
 			continue
 		}
-		written, err := l.sharing.sharer.TakeBlock(ctx, connectors.TopicPartition(l.sharing.tp), block)
+		written, err := s.sharer.TakeBlock(ctx, connectors.TopicPartition(s.tp), block)
 		if err != nil {
 			return nil, err
 		}

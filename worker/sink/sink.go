@@ -170,6 +170,7 @@ func Run(
 		gathers: gathers,
 	}
 	l.check = &targetCheck{Deps: d, task: task, tables: l.tables, offsets: l.offsets, requested: &l.requests.check}
+	l.sharing = sharing{Deps: d, tables: l.tables}
 	l.saved, l.requests.saved, l.spreading = saved, saved, spreading
 	l.open.reset()
 	l.startTracing(function)
@@ -183,7 +184,7 @@ func Run(
 	if err := l.offsets.begin(ctx, l.rejecter.refuse); err != nil {
 		return err
 	}
-	if err := l.beginSharing(ctx, mine, hasHelpers); err != nil {
+	if err := l.sharing.beginSharing(ctx, task, mine, hasHelpers); err != nil {
 		return err
 	}
 	if err := l.useTransactions(ctx, group); err != nil {
@@ -388,7 +389,7 @@ func (l *loop) turn(ctx, reading context.Context) (*input, error) {
 	if l.transactions != nil {
 		return l.transactions.turn(ctx)
 	}
-	isShared := l.sharesLoad() && l.flow.isEmpty()
+	isShared := l.sharing.sharesLoad() && l.flow.isEmpty()
 	if l.flow != nil && !isShared {
 		return l.flow.turn(ctx)
 	}

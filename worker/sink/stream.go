@@ -147,7 +147,7 @@ func (l *loop) tendTables(ctx context.Context, in *input) error {
 		if err := retry(ctx, in.hasBacklog()); err != nil {
 			return err
 		}
-		if err := l.offerLoad(ctx); err != nil {
+		if err := l.sharing.offerLoad(ctx, l.offsets.done, l.open.staged, !l.flow.isEmpty()); err != nil {
 			return err
 		}
 	}
