@@ -123,7 +123,7 @@ func (h *Herder) noteWorks(f *commandv1.Function) {
 	if f.Worked == f.Current {
 		return
 	}
-	h.eachTask(f.Name, func(_ string, _ int32, u unit) {
+	h.cluster.eachTask(f.Name, func(_ string, _ int32, u unit) {
 		if u.s.GetProgress().GetFunctionState().GetVersion() == f.Current {
 			f.Worked = f.Current
 		}

@@ -234,7 +234,7 @@ func (h *Herder) putBack(
 	if now == nil {
 		u.Action, u.Diff = "create", config.Diff(nil, wanted)
 		u.Text = append(u.Text, fmt.Sprintf("The connector is created again, in the state %s.", targetName(target)))
-		if left := <-h.earlier(ctx, u.Name, wanted); left != "" {
+		if left := <-h.notices.earlier(ctx, u.Name, wanted); left != "" {
 			u.Text = append(u.Text, left)
 		} else {
 			u.Text = append(u.Text, "The connector has no stored offsets. It starts from the beginning, so records can be repeated.")

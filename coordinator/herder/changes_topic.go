@@ -44,7 +44,9 @@ type storedChange struct {
 // changeStore copies the history from the cluster's state to Kafka. It belongs to the goroutine of keepChanges.
 type changeStore struct {
 	topicWriter
-	log *slog.Logger
+	cluster  clusterView
+	optional optionalCluster
+	log      *slog.Logger
 	// stored are the changes that the topic had during term. It is nil if the topic must be read first.
 	stored map[changeKey]bool
 	term   session.Term
@@ -57,8 +59,8 @@ type changeStore struct {
 // keepChanges writes each change of the history to a topic, while this node leads. It returns when ctx ends. Nothing
 // waits for it: the state keeps the latest changes, and any later leader writes those that the topic lacks.
 func (h *Herder) keepChanges(ctx context.Context, log *slog.Logger) {
-	s := &changeStore{log: log, topicWriter: topicWriter{
-		h: h, topic: h.ownTopic("history"), config: kafka.HistoryTopicConfig(),
+	s := &changeStore{cluster: h.cluster, optional: h.optional, log: log, topicWriter: topicWriter{
+		kafka: h.kafka, topic: h.kafka.ownTopic("history"), config: kafka.HistoryTopicConfig(),
 	}}
 	s.run(ctx, s.sync, func(err error) {
 		log.Warn("cannot copy the cluster's history to Kafka, so only the latest changes are kept. "+
@@ -69,14 +71,14 @@ func (h *Herder) keepChanges(ctx context.Context, log *slog.Logger) {
 
 // sync writes the changes that the topic lacks.
 func (s *changeStore) sync(ctx context.Context) error {
-	term, leading := s.h.eventLog().Term()
+	term, leading := s.optional.eventLog().Term()
 	if !leading || !term.Since.Equal(s.term.Since) {
 		s.closeProducer()
 		s.term, s.stored, s.newest, s.waiting = term, nil, nil, nil
 	}
 	var cluster string
 	var history []*commandv1.Change
-	s.h.c.View(func(st *state.State) { cluster, history = st.Cluster().GetClusterId(), st.History() })
+	s.cluster.View(func(st *state.State) { cluster, history = st.Cluster().GetClusterId(), st.History() })
 	if !leading || len(history) == 0 || history[len(history)-1] == s.newest {
 		return nil
 	}
@@ -131,7 +133,7 @@ func (s *changeStore) store(ctx context.Context, cluster string, history []*comm
 
 // readKeys reads which changes the topic has. It skips records that it does not understand.
 func (s *changeStore) readKeys(ctx context.Context) error {
-	k := s.h.brokers()
+	k := s.kafka.brokers()
 	a, err := kafka.NewAdmin(ctx, k)
 	if err != nil {
 		return err

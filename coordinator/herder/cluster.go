@@ -127,7 +127,7 @@ func (h *Herder) Restore(ctx context.Context, b *api.Backup, force bool) (*api.R
 	if err := h.c.Restore(ctx, img); err != nil {
 		return nil, err
 	}
-	h.noteChange(ctx, &commandv1.NoteChange{
+	h.optional.noteChange(ctx, &commandv1.NoteChange{
 		Kind: commandv1.ChangeKind_CHANGE_KIND_RESTORED, Name: img.GetCluster().GetClusterId(),
 		Detail: fmt.Sprintf("backup of %s, %d connectors", b.Created.Format(time.DateTime), len(img.Connectors)),
 	})

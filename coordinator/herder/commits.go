@@ -71,7 +71,7 @@ func (h *Herder) lookUp(ctx context.Context, w wired, name string, records []*ka
 	if !config.KeepsLedger(p, v) {
 		return
 	}
-	k := h.brokers()
+	k := h.kafka.brokers()
 	a, err := kafka.NewAdmin(ctx, k)
 	if err != nil {
 		return

@@ -56,7 +56,7 @@ func (h *Herder) Compare(ctx context.Context, in api.CompareTables) (*api.Compar
 		return nil, fault.New(fault.Unavailable, "This node cannot compare tables")
 	}
 	for _, name := range []string{in.Source, in.Sink} {
-		if _, err := h.connector(name); err != nil {
+		if _, err := h.cluster.connector(name); err != nil {
 			return nil, err
 		}
 	}

@@ -16,7 +16,7 @@ const switchTimeMax = 10 * time.Minute
 
 // EditTimes implements stored.Cluster.
 func (c pipelineCluster) EditTimes(name string) stored.EditTimes {
-	connector, err := c.h.connector(name)
+	connector, err := c.h.cluster.connector(name)
 	if err != nil {
 		return stored.EditTimes{}
 	}
@@ -31,8 +31,8 @@ func (c pipelineCluster) EditTimes(name string) stored.EditTimes {
 	times := stored.EditTimes{CreatedMS: connector.CreatedMS, ConfigMS: history.configTime(owner, connector)}
 	if len(f.GetVersions()) > 1 {
 		tasks := 0
-		c.h.eachTask(f.Name, func(string, int32, unit) { tasks++ })
-		last, units := deployment{f, history.deployTime(f), tasks}, c.h.units(connector)
+		c.h.cluster.eachTask(f.Name, func(string, int32, unit) { tasks++ })
+		last, units := deployment{f, history.deployTime(f), tasks}, c.h.cluster.units(connector)
 		for task := range max(1, len(connector.TaskConfigs)) { // a stopped connector has no tasks
 			reported := units[int32(task)].s.GetProgress().GetFunctionState()
 			times.FunctionMS = max(times.FunctionMS, last.switchTime(reported, connector.CreatedMS, time.Now()))

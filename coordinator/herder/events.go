@@ -45,12 +45,17 @@ type storedEvent struct {
 }
 
 // eventStore copies the leader's events to Kafka and back. It belongs to the goroutine of keepEvents.
-type eventStore struct{ topicWriter }
+type eventStore struct {
+	topicWriter
+	cluster  clusterView
+	optional optionalCluster
+}
 
 // keepEvents reads the events of earlier leaders and stores new ones, while this node leads. It returns when ctx ends.
 // Nothing waits for it: without Kafka, events stay in the leader's memory until Kafka is back.
 func (h *Herder) keepEvents(ctx context.Context, log *slog.Logger) {
-	s := &eventStore{topicWriter{h: h, topic: h.ownTopic("events"), config: kafka.EventsTopicConfig()}}
+	writer := topicWriter{kafka: h.kafka, topic: h.kafka.ownTopic("events"), config: kafka.EventsTopicConfig()}
+	s := &eventStore{writer, h.cluster, h.optional}
 	s.run(ctx, s.sync, func(err error) {
 		log.Warn("cannot keep the events of tasks in Kafka, so the next leader will not know them. "+
 			"Check that the brokers run, and that this node may create, read and write the topic",
@@ -60,7 +65,7 @@ func (h *Herder) keepEvents(ctx context.Context, log *slog.Logger) {
 
 // sync restores the events once in a leadership, and stores the new ones.
 func (s *eventStore) sync(ctx context.Context) error {
-	events := s.h.eventLog()
+	events := s.optional.eventLog()
 	term, leading := events.Term()
 	if !leading {
 		s.closeProducer()
@@ -94,7 +99,7 @@ func (s *eventStore) sync(ctx context.Context) error {
 // connectors returns the cluster's id and its connectors by name.
 func (s *eventStore) connectors() (cluster string, byName map[string]*state.Connector) {
 	byName = map[string]*state.Connector{}
-	s.h.c.View(func(st *state.State) {
+	s.cluster.View(func(st *state.State) {
 		cluster = st.Cluster().GetClusterId()
 		for _, c := range st.Connectors() {
 			byName[c.Name] = c
@@ -110,7 +115,7 @@ func (s *eventStore) read(ctx context.Context) (map[string][]session.Event, erro
 	if len(existing) == 0 {
 		return out, nil
 	}
-	k := s.h.brokers()
+	k := s.kafka.brokers()
 	a, err := kafka.NewAdmin(ctx, k)
 	if err != nil {
 		return nil, err
@@ -146,7 +151,7 @@ func (s *eventStore) read(ctx context.Context) (map[string][]session.Event, erro
 func (s *eventStore) encode(events map[string][]session.Event) (out []kafka.Message) {
 	cluster, existing := s.connectors()
 	earlier := map[string][]map[string]string{} // an event may be older than the last change of its config
-	s.h.c.View(func(st *state.State) {
+	s.cluster.View(func(st *state.State) {
 		for _, change := range st.History() {
 			if events[change.Name] != nil && len(change.Before) > 0 {
 				earlier[change.Name] = append(earlier[change.Name], change.Before)

@@ -26,7 +26,10 @@ const (
 // fingerprints keeps the latest stored.Fingerprint of each pipeline in Kafka. That of a deleted
 // pipeline stays there.
 type fingerprints struct {
-	h  *Herder
+	cluster clusterView
+	kafka   *kafkaAccess
+	results *Results
+
 	mu sync.Mutex // guards: the fields below
 	// term and index are those of the last update, and sent has the values of that term by key.
 	term  time.Time
@@ -47,7 +50,7 @@ func (f *fingerprints) run(ctx context.Context) {
 func (f *fingerprints) update() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	term := f.h.Results().Term().Since
+	term := f.results.Term().Since
 	if term.IsZero() {
 		return
 	}
@@ -55,7 +58,7 @@ func (f *fingerprints) update() {
 		f.term, f.index, f.sent, f.revisions = term, 0, map[string]string{}, nil
 	}
 	latest := map[string]stored.Fingerprint{}
-	f.h.c.View(func(s *state.State) {
+	f.cluster.View(func(s *state.State) {
 		if s.Index() == f.index {
 			return
 		}
@@ -70,7 +73,7 @@ func (f *fingerprints) update() {
 	for key, fingerprint := range latest {
 		if value, _ := json.Marshal(fingerprint); string(value) != f.sent[key] { // it has only text
 			f.sent[key] = string(value)
-			f.h.Results().Put(key, value)
+			f.results.Put(key, value)
 		}
 	}
 }
@@ -106,7 +109,7 @@ func (f *fingerprints) await(ctx context.Context, name string) {
 	f.update()
 	ctx, cancel := context.WithTimeout(ctx, fingerprintWait)
 	defer cancel()
-	for !f.h.Results().IsStored(fingerprintKey + name) {
+	for !f.results.IsStored(fingerprintKey + name) {
 		if backoff.Sleep(ctx, fingerprintPoll) != nil {
 			return
 		}
@@ -126,8 +129,8 @@ func (f *fingerprints) read(ctx context.Context, clusterID string) (map[string]s
 	}
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	err := pipelineCluster{f.h}.withAdmin(ctx, func(admin *kafka.Admin) error {
-		return kafka.ReadToEnd(ctx, f.h.brokers(), admin, f.h.ownTopic("comparisons"), nil, add)
+	err := f.kafka.withAdmin(ctx, func(admin *kafka.Admin) error {
+		return kafka.ReadToEnd(ctx, f.kafka.brokers(), admin, f.kafka.ownTopic("comparisons"), nil, add)
 	})
 	if errors.Is(err, kafka.ErrUnknownTopic) {
 		return all, nil

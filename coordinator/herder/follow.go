@@ -50,7 +50,7 @@ type TrailQuery struct {
 // Follow finds the records of a key in all topics of the pipeline that a topic belongs to, and its row in the targets
 // of sinks that can be asked.
 func (h *Herder) Follow(ctx context.Context, topic string, in TrailQuery, all bool) (*api.Trail, error) {
-	w, key := h.wired(), in.Key
+	w, key := h.cluster.wired(), in.Key
 	if key == "" {
 		return nil, fault.New(fault.Invalid, "key is missing: the key of a record, or the primary key of a row")
 	}
@@ -158,7 +158,7 @@ func (w wired) inputs(name string) (out []string) {
 
 // search finds the newest records of a key in a topic.
 func (h *Herder) search(ctx context.Context, w wired, x *hop, in TrailQuery) error {
-	r, err := h.readingOf(w, x.Topic, "")
+	r, err := h.kafka.readingOf(w, x.Topic, "")
 	if err != nil {
 		return err
 	}
@@ -275,7 +275,7 @@ func (h *Herder) target(ctx context.Context, c *state.Connector, p *connectors.P
 	if len(problems) > 0 {
 		return fault.New(fault.Invalid, "the config of connector %s is not valid here: %s", c.Name, problems[0].Message)
 	}
-	if s, err := h.storedBy(c); err == nil && s.group != nil {
+	if s, err := h.kafka.storedBy(c); err == nil && s.group != nil {
 		if list, err := s.group.Read(ctx); err == nil {
 			for _, o := range list {
 				if o.Topic == m.Topic && o.Partition == m.Partition {

@@ -37,7 +37,7 @@ func (h *Herder) sampleFunctions(now time.Time) {
 	fresh := map[string]usageByTask{}
 	for _, name := range names {
 		fresh[name] = usageByTask{}
-		h.eachTask(name, func(connector string, task int32, u unit) {
+		h.cluster.eachTask(name, func(connector string, task int32, u unit) {
 			if usage := u.s.GetProgress().GetFunction(); usage != nil {
 				fresh[name][fmt.Sprint(connector, "-", task, " ", u.worker)] = usage
 			}
@@ -95,7 +95,7 @@ func usageSince(before, after usageByTask, now time.Time) api.FunctionMoment {
 // FunctionHistory returns a function's calls, errors and durations of the last hour, as far back as
 // this node leads.
 func (h *Herder) FunctionHistory(name string) (*api.FunctionHistory, error) {
-	if _, err := h.function(name); err != nil {
+	if _, err := h.cluster.function(name); err != nil {
 		return nil, err
 	}
 	out := &api.FunctionHistory{Name: name, StepMS: historyStep.Milliseconds(), Points: []api.FunctionMoment{}}

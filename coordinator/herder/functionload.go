@@ -14,10 +14,12 @@ var metricOutsideRecords = obs.Counter("millrace_cluster_function_records_total"
 	"Records that comparisons, previews and trials have sent to a deployed function.", "function", "purpose")
 
 // FunctionScale implements pipeline.Cluster.
-func (c pipelineCluster) FunctionScale(name string) map[string]string { return c.h.functionScale(name) }
+func (c pipelineCluster) FunctionScale(name string) map[string]string {
+	return c.h.cluster.functionScale(name)
+}
 
-func (h *Herder) functionScale(name string) (scale map[string]string) {
-	h.c.View(func(s *state.State) {
+func (cv clusterView) functionScale(name string) (scale map[string]string) {
+	cv.View(func(s *state.State) {
 		f, _ := s.Function(name)
 		scale = f.GetScale()
 	})
@@ -32,7 +34,7 @@ func (h *Herder) taskLoad(c *state.Connector, u unit) *api.FunctionLoad {
 	}
 	load.SuspendedTables = workload.SuspendedTables(u.s.GetProgress())
 	keys, _ := workload.FunctionKeys(c.Config)
-	settings := workload.Settings{Own: keys, Scale: h.functionScale(keys[state.FunctionKey])}
+	settings := workload.Settings{Own: keys, Scale: h.cluster.functionScale(keys[state.FunctionKey])}
 	load.Cause, load.Fix = workload.Explain(*load, settings)
 	return load
 }

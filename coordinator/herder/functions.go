@@ -72,10 +72,10 @@ func refused(err error, given map[string]string) error {
 	return err
 }
 
-func (h *Herder) function(name string) (*commandv1.Function, error) {
+func (cv clusterView) function(name string) (*commandv1.Function, error) {
 	var f *commandv1.Function
 	var names []string
-	h.c.View(func(s *state.State) {
+	cv.View(func(s *state.State) {
 		f, _ = s.Function(name)
 		for _, other := range s.Functions() {
 			names = append(names, other.Name)
@@ -162,7 +162,7 @@ func (h *Herder) Deploy(ctx context.Context, name string, in api.DeployFunction)
 // change stores what edit makes of a function. A change that somebody else made meanwhile is kept: edit is done anew on top of it.
 func (h *Herder) change(ctx context.Context, name string, create bool, edit func(*commandv1.Function) error) (*api.Function, error) {
 	for {
-		old, err := h.function(name)
+		old, err := h.cluster.function(name)
 		if err != nil && !create {
 			return nil, err
 		}
@@ -196,7 +196,7 @@ func (h *Herder) change(ctx context.Context, name string, create bool, edit func
 // revive restarts the tasks that have failed: a version that could not be started may be the reason, and there is another one now.
 func (h *Herder) revive(ctx context.Context, function string) {
 	var units []state.UnitID
-	h.eachTask(function, func(connector string, task int32, u unit) {
+	h.cluster.eachTask(function, func(connector string, task int32, u unit) {
 		if u.state == "FAILED" {
 			units = append(units, state.UnitID{Connector: connector, Task: task})
 		}
@@ -205,14 +205,14 @@ func (h *Herder) revive(ctx context.Context, function string) {
 }
 
 // eachTask calls f with each task of each connector that uses a function.
-func (h *Herder) eachTask(function string, f func(connector string, task int32, u unit)) (users []string) {
-	h.c.View(func(s *state.State) { users = s.Users(function) })
+func (cv clusterView) eachTask(function string, f func(connector string, task int32, u unit)) (users []string) {
+	cv.View(func(s *state.State) { users = s.Users(function) })
 	for _, name := range users {
-		c, err := h.connector(name)
+		c, err := cv.connector(name)
 		if err != nil {
 			continue
 		}
-		units := h.units(c)
+		units := cv.units(c)
 		for i := range c.TaskConfigs {
 			f(name, int32(i), units[int32(i)])
 		}
@@ -373,7 +373,7 @@ func noVersion(f *commandv1.Function, version string) error {
 
 // DeleteFunction deletes a function that no connector names.
 func (h *Herder) DeleteFunction(ctx context.Context, name string) error {
-	if _, err := h.function(name); err != nil {
+	if _, err := h.cluster.function(name); err != nil {
 		return err
 	}
 	r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_DeleteFunction{DeleteFunction: &commandv1.DeleteFunction{Name: name}}})
@@ -410,7 +410,7 @@ func (h *Herder) Functions() []*api.Function {
 
 // Function describes a function, and how the tasks that use it stand to it.
 func (h *Herder) Function(name string) (*api.Function, error) {
-	f, err := h.function(name)
+	f, err := h.cluster.function(name)
 	if err != nil {
 		return nil, err
 	}
@@ -429,7 +429,7 @@ func (h *Herder) Function(name string) (*api.Function, error) {
 		out.Versions = append(out.Versions, d)
 	}
 	shadow, canary := report(f), newCanaryReporter(f)
-	out.Connectors = orEmpty(h.eachTask(name, func(connector string, task int32, u unit) {
+	out.Connectors = orEmpty(h.cluster.eachTask(name, func(connector string, task int32, u unit) {
 		p := u.s.GetProgress()
 		s := p.GetFunctionState()
 		shadow.add(fmt.Sprintf("%s-%d", connector, task), s.GetShadow())
@@ -453,7 +453,7 @@ func (h *Herder) Function(name string) (*api.Function, error) {
 
 // UsersOf are the connectors that use a function.
 func (h *Herder) UsersOf(name string) (users []string, err error) {
-	if _, err := h.function(name); err != nil {
+	if _, err := h.cluster.function(name); err != nil {
 		return nil, err
 	}
 	h.c.View(func(s *state.State) { users = s.Users(name) })

@@ -16,7 +16,7 @@ func (h *Herder) Problems(name string) (*health.Report, error) {
 	if name == "" {
 		h.c.View(func(s *state.State) { all = s.Connectors() })
 	} else {
-		c, err := h.connector(name)
+		c, err := h.cluster.connector(name)
 		if err != nil {
 			return nil, err
 		}
@@ -24,7 +24,7 @@ func (h *Herder) Problems(name string) (*health.Report, error) {
 	}
 	out := &health.Report{Problems: []health.Problem{}}
 	for _, c := range all {
-		out.Problems = append(out.Problems, h.judge(c, h.units(c))...)
+		out.Problems = append(out.Problems, h.judge(c, h.cluster.units(c))...)
 	}
 	return out, nil
 }
@@ -32,13 +32,13 @@ func (h *Herder) Problems(name string) (*health.Report, error) {
 func (h *Herder) judge(c *state.Connector, units map[int32]unit) []health.Problem {
 	in := health.Connector{
 		Name: c.Name, Stopped: c.Target == commandv1.TargetState_TARGET_STATE_STOPPED, Tolerates: tolerates(c),
-		Pipeline: h.pipelineOf(c.Name),
+		Pipeline: h.cluster.pipelineOf(c.Name),
 	}
 	for task := state.PlanningHalf; int(task) < len(c.TaskConfigs); task++ {
 		u := units[task]
 		in.Units = append(in.Units, health.Unit{Task: task, State: u.state, Status: u.s})
 		if u.state == "UNASSIGNED" && in.Unplaceable == "" {
-			in.Unplaceable = h.nowhere(c)
+			in.Unplaceable = h.cluster.nowhere(c)
 		}
 	}
 	if p := h.Prover(); p != nil {

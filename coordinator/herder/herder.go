@@ -13,7 +13,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -64,21 +63,18 @@ type Herder struct {
 	// OutsideUsage counts the calls of comparisons, previews and trials.
 	OutsideUsage OutsideUsage
 
-	c     Cluster
-	kafka Kafka
+	c        Cluster
+	cluster  clusterView
+	kafka    *kafkaAccess
+	optional optionalCluster
+	notices  *connectorNotices
+	claims   *claims
 
-	// looks has room for those who look for offsets of earlier connectors, reads for requests that read topics.
-	looks, reads chan struct{}
-	// previews has room for those who look into sources.
-	previews chan struct{}
-
-	mu sync.Mutex // guards: notes
-	// notes are sentences for status, by connector.
-	notes map[string]string
-
-	claims      claims
 	comparisons comparisons
-
+	// reads has room for requests that read topics.
+	reads chan struct{}
+	// previews has room for those who look into sources.
+	previews        chan struct{}
 	history         history
 	functionHistory functionHistory
 	links           links
@@ -94,16 +90,19 @@ type Herder struct {
 func New(c Cluster, k Kafka) *Herder {
 	h := &Herder{
 		c:        c,
-		kafka:    k,
-		notes:    map[string]string{},
-		looks:    make(chan struct{}, earlierMost),
+		claims:   &claims{},
 		reads:    make(chan struct{}, readersMost),
+		previews: make(chan struct{}, previewsMost),
 		letters:  letters{queues: map[string]*counted{}},
 		known:    knownPlugins{names: map[string]bool{}},
-		previews: make(chan struct{}, previewsMost),
 	}
+	h.cluster = clusterView{c}
+	h.kafka = &kafkaAccess{Kafka: k, cluster: h.cluster}
+	h.optional = optionalCluster{c}
+	h.notices = newConnectorNotices(h.cluster, h.kafka)
+
+	h.fingerprints = &fingerprints{cluster: h.cluster, kafka: h.kafka, results: h.Results()}
 	h.pipelines = pipeline.NewService(pipelineCluster{h})
-	h.fingerprints = &fingerprints{h: h}
 	return h
 }
 
@@ -285,7 +284,7 @@ func (h *Herder) Create(ctx context.Context, name string, given map[string]strin
 	if err != nil {
 		return nil, err
 	}
-	earlier := h.earlier(ctx, name, given)
+	earlier := h.notices.earlier(ctx, name, given)
 	if err := h.check(ctx, given); err != nil {
 		return nil, err
 	}
@@ -301,7 +300,7 @@ func (h *Herder) Create(ctx context.Context, name string, given map[string]strin
 	case r.Err != nil:
 		return nil, refused(r.Err, given)
 	}
-	h.note(name, left)
+	h.notices.note(name, left)
 	return info(r.Connector), nil
 }
 
@@ -326,7 +325,7 @@ func (h *Herder) Put(ctx context.Context, name string, given map[string]string) 
 	_, getErr := h.Get(name)
 	var earlier <-chan string
 	if getErr != nil {
-		earlier = h.earlier(ctx, name, given)
+		earlier = h.notices.earlier(ctx, name, given)
 	}
 	if err := h.check(ctx, given); err != nil {
 		return nil, false, err
@@ -346,7 +345,7 @@ func (h *Herder) Put(ctx context.Context, name string, given map[string]string) 
 		return nil, false, refused(r.Err, given)
 	}
 	if getErr != nil {
-		h.note(name, left)
+		h.notices.note(name, left)
 	}
 	return info(r.Connector), getErr != nil, nil
 }
@@ -355,7 +354,7 @@ func (h *Herder) Put(ctx context.Context, name string, given map[string]string) 
 // merge is done anew on top of it.
 func (h *Herder) Patch(ctx context.Context, name string, changes map[string]*string) (*api.ConnectorInfo, error) {
 	for {
-		c, err := h.connector(name)
+		c, err := h.cluster.connector(name)
 		if err != nil {
 			return nil, err
 		}
@@ -392,8 +391,19 @@ func (h *Herder) Patch(ctx context.Context, name string, changes map[string]*str
 	}
 }
 
-func (h *Herder) connector(name string) (c *state.Connector, err error) {
-	h.c.View(func(s *state.State) { c, _ = s.Connector(name) })
+// clusterReader is the part of Cluster that changes nothing.
+type clusterReader interface {
+	View(f func(*state.State))
+	Statuses(connector string) map[int32]*clusterv1.UnitStatus
+	WorkerAlive(id string) bool
+	Info() *clusterv1.InfoResponse
+}
+
+// clusterView looks up connectors, functions and tasks in the Raft state and the workers' reports.
+type clusterView struct{ clusterReader }
+
+func (cv clusterView) connector(name string) (c *state.Connector, err error) {
+	cv.View(func(s *state.State) { c, _ = s.Connector(name) })
 	if c == nil {
 		return nil, notFound(name)
 	}
@@ -413,7 +423,7 @@ func (h *Herder) Names() []string {
 
 // Get describes a connector.
 func (h *Herder) Get(name string) (*api.ConnectorInfo, error) {
-	c, err := h.connector(name)
+	c, err := h.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
@@ -442,7 +452,7 @@ func typeOf(c *state.Connector) string {
 
 // Tasks returns a connector's tasks with their configs.
 func (h *Herder) Tasks(name string) ([]api.TaskInfo, error) {
-	c, err := h.connector(name)
+	c, err := h.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
@@ -462,10 +472,10 @@ type unit struct {
 	s      *clusterv1.UnitStatus
 }
 
-func (h *Herder) units(c *state.Connector) map[int32]unit {
-	statuses := h.c.Statuses(c.Name)
+func (cv clusterView) units(c *state.Connector) map[int32]unit {
+	statuses := cv.Statuses(c.Name)
 	out := map[int32]unit{}
-	h.c.View(func(s *state.State) {
+	cv.View(func(s *state.State) {
 		look := func(task int32) {
 			a, _ := s.Assignment(state.UnitID{Connector: c.Name, Task: task})
 			u := unit{state: "UNASSIGNED", worker: a.Worker, epoch: a.Epoch}
@@ -473,7 +483,7 @@ func (h *Herder) units(c *state.Connector) map[int32]unit {
 				u.rest = n.RestAddr
 			}
 			st := statuses[task]
-			if a.Worker != "" && st != nil && st.Epoch == a.Epoch && h.c.WorkerAlive(a.Worker) {
+			if a.Worker != "" && st != nil && st.Epoch == a.Epoch && cv.WorkerAlive(a.Worker) {
 				u.s = st
 				u.state = strings.TrimPrefix(st.State.String(), "STATE_")
 			}
@@ -493,7 +503,7 @@ func (h *Herder) units(c *state.Connector) map[int32]unit {
 
 // Status returns the state of a connector and its tasks.
 func (h *Herder) Status(name string) (*api.ConnectorStatus, error) {
-	c, err := h.connector(name)
+	c, err := h.cluster.connector(name)
 	if err != nil {
 		return nil, fault.New(fault.NotFound, "No status found for connector %s", name)
 	}
@@ -501,14 +511,14 @@ func (h *Herder) Status(name string) (*api.ConnectorStatus, error) {
 	if p, ok := connectors.Lookup(c.Config[config.ConnectorClass]); ok {
 		version = p.Version
 	}
-	units := h.units(c)
+	units := h.cluster.units(c)
 	head := units[state.PlanningHalf]
 	out := &api.ConnectorStatus{
 		Name: name, Type: typeOf(c), Tasks: []api.TaskState{},
 		Connector: api.ConnectorState{State: head.state, WorkerID: head.rest, Version: version, Trace: head.s.GetTrace()},
 	}
 	if head.worker == "" && out.Connector.Trace == "" {
-		out.Connector.Trace = cmp.Or(h.nowhere(c), h.missingRuntime(c))
+		out.Connector.Trace = cmp.Or(h.cluster.nowhere(c), h.missingRuntime(c))
 	}
 	problems := h.judge(c, units)
 	for i := range c.TaskConfigs {
@@ -522,9 +532,9 @@ func (h *Herder) Status(name string) (*api.ConnectorStatus, error) {
 }
 
 // nowhere says why no worker can have a connector; empty: one can.
-func (h *Herder) nowhere(c *state.Connector) string {
+func (cv clusterView) nowhere(c *state.Connector) string {
 	want := reconcile.Placement(c.Config)
-	if len(want) == 0 || slices.ContainsFunc(h.c.Info().Nodes, func(n *clusterv1.NodeInfo) bool {
+	if len(want) == 0 || slices.ContainsFunc(cv.Info().Nodes, func(n *clusterv1.NodeInfo) bool {
 		for k, v := range want {
 			if n.Labels[k] != v {
 				return false
@@ -541,18 +551,18 @@ func (h *Herder) nowhere(c *state.Connector) string {
 func (h *Herder) Progress(name string) (*api.Progress, error) {
 	out, err := h.BriefProgress(name)
 	if err == nil {
-		out.Notices = h.noted(name)
+		out.Notices = h.notices.noted(name)
 	}
 	return out, err
 }
 
 // BriefProgress is Progress without the connector's notices, which take most of its time.
 func (h *Herder) BriefProgress(name string) (*api.Progress, error) {
-	c, err := h.connector(name)
+	c, err := h.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
-	units := h.units(c)
+	units := h.cluster.units(c)
 	out := &api.Progress{
 		Name:  name,
 		Type:  typeOf(c),
@@ -605,10 +615,10 @@ func stalled(s *clusterv1.Stall) *api.Stalled {
 
 // Events returns what has happened to a connector's tasks, oldest first. It never waits for Kafka.
 func (h *Herder) Events(name string) (*api.Events, error) {
-	if _, err := h.connector(name); err != nil {
+	if _, err := h.cluster.connector(name); err != nil {
 		return nil, err
 	}
-	log := h.eventLog()
+	log := h.optional.eventLog()
 	term, _ := log.Term()
 	out := &api.Events{Name: name, Events: []api.Event{}, SinceUnixMS: term.Since.UnixMilli(), Restored: term.Restored}
 	for _, e := range log.Events(name) {
@@ -675,13 +685,13 @@ func (h *Herder) Delete(ctx context.Context, name string) error {
 	if err == nil && errors.Is(r.Err, state.ErrConnectorNotFound) {
 		return notFound(name)
 	}
-	h.note(name, "")
+	h.notices.note(name, "")
 	return errors.Join(err, r.Err)
 }
 
 // Restart restarts the connector, its tasks, or what of them has failed. It returns the status as it will be next.
 func (h *Herder) Restart(ctx context.Context, name string, includeTasks, onlyFailed bool) (*api.ConnectorStatus, error) {
-	c, err := h.connector(name)
+	c, err := h.cluster.connector(name)
 	if err != nil {
 		return nil, fault.New(fault.NotFound, "Unknown connector: %s", name)
 	}
@@ -721,11 +731,11 @@ const startWait = time.Second
 func (h *Herder) restarted(ctx context.Context, name string, task int32) string {
 	reports, starts := time.Now().Add(5*time.Second), time.Now().Add(startWait)
 	for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
-		c, err := h.connector(name)
+		c, err := h.cluster.connector(name)
 		if err != nil {
 			return ""
 		}
-		u := h.units(c)[task]
+		u := h.cluster.units(c)[task]
 		switch {
 		case u.worker == "" || u.s == nil && time.Now().After(reports):
 			return ""
@@ -742,7 +752,7 @@ func (h *Herder) restarted(ctx context.Context, name string, task int32) string 
 
 // RestartTask restarts one task.
 func (h *Herder) RestartTask(ctx context.Context, name string, task int32) error {
-	c, err := h.connector(name)
+	c, err := h.cluster.connector(name)
 	if err != nil {
 		return fault.New(fault.NotFound, "Unknown connector: %s", name)
 	}
@@ -760,7 +770,7 @@ func (h *Herder) RestartTask(ctx context.Context, name string, task int32) error
 
 // Signal hands a signal to all tasks of a connector: {"type":"execute-snapshot","data":{…}}. It returns when they have taken it.
 func (h *Herder) Signal(ctx context.Context, name string, in api.Signal) error {
-	c, err := h.connector(name)
+	c, err := h.cluster.connector(name)
 	if err != nil {
 		return err
 	}

@@ -103,7 +103,7 @@ func (x *history) latest(name string) int64 {
 
 // History returns a connector's rates and lags of the last hour, as far back as this node leads.
 func (h *Herder) History(name string) (*api.History, error) {
-	if _, err := h.connector(name); err != nil {
+	if _, err := h.cluster.connector(name); err != nil {
 		return nil, err
 	}
 	out := &api.History{Name: name, StepMS: historyStep.Milliseconds(), Points: []api.Moment{}}

@@ -42,7 +42,7 @@ type counted struct {
 
 // DeadLetters counts the letters of each queue by cause.
 func (h *Herder) DeadLetters(ctx context.Context) ([]api.DeadLetterQueue, error) {
-	w := h.wired()
+	w := h.cluster.wired()
 	ctx, cancel := context.WithTimeout(ctx, lettersTime)
 	defer cancel()
 	leave, err := h.enter(ctx)
@@ -68,7 +68,7 @@ func (h *Herder) DeadLetters(ctx context.Context) ([]api.DeadLetterQueue, error)
 // count reads what is new in a queue. The caller holds the lock.
 func (h *Herder) count(ctx context.Context, w wired, topic string) (api.DeadLetterQueue, error) {
 	empty := api.DeadLetterQueue{Topic: topic, Causes: []api.DeadLetterCause{}}
-	r, err := h.readingOf(w, topic, "")
+	r, err := h.kafka.readingOf(w, topic, "")
 	if err != nil {
 		return empty, err
 	}
@@ -88,7 +88,7 @@ func (h *Herder) count(ctx context.Context, w wired, topic string) (api.DeadLett
 	if err != nil {
 		return empty, err
 	}
-	replayed, err := dlq.ReadReplayed(ctx, h.brokers(), h.kafka.OffsetsTopic, topic)
+	replayed, err := dlq.ReadReplayed(ctx, h.kafka.brokers(), h.kafka.OffsetsTopic, topic)
 	if err != nil {
 		return empty, err
 	}
@@ -153,7 +153,7 @@ func (c *counted) add(l *dlq.Letter, replayed bool) {
 
 // ReplayLetters writes letters of a queue back to their topics.
 func (h *Herder) ReplayLetters(ctx context.Context, topic string, in api.ReplayLetters) (*api.ReplayedLetters, error) {
-	w := h.wired()
+	w := h.cluster.wired()
 	if len(w.dead[topic]) == 0 {
 		return nil, fault.New(fault.NotFound, "No connector writes its dead letters to topic %s", topic)
 	}
@@ -165,11 +165,11 @@ func (h *Herder) ReplayLetters(ctx context.Context, topic string, in api.ReplayL
 	}
 	ctx, cancel := context.WithTimeout(ctx, replayTime)
 	defer cancel()
-	r, err := h.readingOf(w, topic, "")
+	r, err := h.kafka.readingOf(w, topic, "")
 	if err != nil {
 		return nil, err
 	}
-	replayed, err := dlq.ReadReplayed(ctx, h.brokers(), h.kafka.OffsetsTopic, topic)
+	replayed, err := dlq.ReadReplayed(ctx, h.kafka.brokers(), h.kafka.OffsetsTopic, topic)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package herder
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/coordinator/state"
@@ -18,22 +19,40 @@ const (
 	earlierMost = 4
 )
 
+// connectorNotices finds and keeps the notices that a connector's progress shows.
+type connectorNotices struct {
+	cluster clusterView
+	kafka   *kafkaAccess
+	// looks has room for those who look for offsets of earlier connectors.
+	looks chan struct{}
+
+	mu sync.Mutex // guards: notes
+	// notes are sentences for status, by connector.
+	notes map[string]string
+}
+
+func newConnectorNotices(cluster clusterView, k *kafkaAccess) *connectorNotices {
+	return &connectorNotices{
+		cluster: cluster, kafka: k, looks: make(chan struct{}, earlierMost), notes: map[string]string{},
+	}
+}
+
 // earlier looks whether an earlier connector of a new one's name has left offsets, for the new one goes on there: its
 // tables are not read from the beginning. The channel gives a sentence about it, or nothing.
-func (h *Herder) earlier(ctx context.Context, name string, given map[string]string) <-chan string {
+func (cn *connectorNotices) earlier(ctx context.Context, name string, given map[string]string) <-chan string {
 	found := make(chan string, 1)
 	select {
-	case h.looks <- struct{}{}:
+	case cn.looks <- struct{}{}:
 	default:
 		close(found)
 		return found
 	}
 	go func() { // ends with ctx
 		defer close(found)
-		defer func() { <-h.looks }()
+		defer func() { <-cn.looks }()
 		ctx, cancel := context.WithTimeout(ctx, earlierLimit)
 		defer cancel()
-		s, err := h.storedBy(&state.Connector{Name: name, Config: given})
+		s, err := cn.kafka.storedBy(&state.Connector{Name: name, Config: given})
 		if err != nil {
 			return // the check says it
 		}
@@ -61,24 +80,24 @@ func (h *Herder) earlier(ctx context.Context, name string, given map[string]stri
 }
 
 // note keeps what was found of a connector for its status, in this node's memory; empty: nothing.
-func (h *Herder) note(name, text string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (cn *connectorNotices) note(name, text string) {
+	cn.mu.Lock()
+	defer cn.mu.Unlock()
 	if text == "" {
-		delete(h.notes, name)
+		delete(cn.notes, name)
 	} else {
-		h.notes[name] = text
+		cn.notes[name] = text
 	}
 }
 
 // noted returns the notices of a connector.
-func (h *Herder) noted(name string) (notices []string) {
-	if c, err := h.connector(name); err == nil {
+func (cn *connectorNotices) noted(name string) (notices []string) {
+	if c, err := cn.cluster.connector(name); err == nil {
 		notices = config.IgnoredNotices(c.Config)
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if text := h.notes[name]; text != "" {
+	cn.mu.Lock()
+	defer cn.mu.Unlock()
+	if text := cn.notes[name]; text != "" {
 		notices = append(notices, text)
 	}
 	return notices

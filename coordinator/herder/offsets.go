@@ -37,17 +37,32 @@ type offsetStore struct {
 	group    *offset.Group
 }
 
+// kafkaAccess finds the brokers, topics and consumer groups of the cluster and its connectors.
+type kafkaAccess struct {
+	Kafka
+	cluster clusterView
+}
+
 // brokers is how this node talks to Kafka.
-func (h *Herder) brokers() kafka.Config {
-	k := h.kafka.Config
+func (ka *kafkaAccess) brokers() kafka.Config {
+	k := ka.Config
 	if len(k.Brokers) == 0 {
-		k.Brokers = h.c.Info().GetBrokers()
+		k.Brokers = ka.cluster.Info().GetBrokers()
 	}
 	return k
 }
 
+func (ka *kafkaAccess) withAdmin(ctx context.Context, f func(*kafka.Admin) error) error {
+	admin, err := kafka.NewAdmin(ctx, ka.brokers())
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	return f(admin)
+}
+
 // storedBy finds where a connector has its offsets.
-func (h *Herder) storedBy(c *state.Connector) (*offsetStore, error) {
+func (ka *kafkaAccess) storedBy(c *state.Connector) (*offsetStore, error) {
 	p, err := plugin(c.Config)
 	if err != nil {
 		return nil, err
@@ -57,7 +72,7 @@ func (h *Herder) storedBy(c *state.Connector) (*offsetStore, error) {
 		return nil, fault.New(fault.Invalid, "The config of connector %s is no longer valid: %v", c.Name,
 			configdef.AsError(problems))
 	}
-	k, info := h.brokers(), h.c.Info()
+	k, info := ka.brokers(), ka.cluster.Info()
 	if k, err = kafkaconf.ForConnector(k, v, p.Kind); err != nil {
 		return nil, err
 	}
@@ -73,7 +88,7 @@ func (h *Herder) storedBy(c *state.Connector) (*offsetStore, error) {
 	if p.Kind == connectors.KindSource {
 		topic := v.String(config.OffsetsTopic)
 		if topic == "" {
-			topic = h.kafka.OffsetsTopic
+			topic = ka.OffsetsTopic
 		}
 		out.source = &offset.Source{Kafka: k, Topic: topic, Connector: c.Name, TransactionalIDs: ids}
 		return out, nil
@@ -88,14 +103,14 @@ func (h *Herder) storedBy(c *state.Connector) (*offsetStore, error) {
 // Offsets returns what a connector has stored of its progress. For a stopped connector it first waits up to stopLimit
 // for its tasks to end. They may still commit after the status has stopped listing them.
 func (h *Herder) Offsets(ctx context.Context, name string) (*api.Offsets, error) {
-	c, err := h.connector(name)
+	c, err := h.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
 	if _, err := h.waitEnded(ctx, name); err != nil {
 		return nil, err
 	}
-	s, err := h.storedBy(c)
+	s, err := h.kafka.storedBy(c)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +152,7 @@ func (h *Herder) stopped(ctx context.Context, name string) (c *state.Connector, 
 }
 
 func (h *Herder) waitStopped(ctx context.Context, name string) (*state.Connector, error) {
-	c, err := h.connector(name)
+	c, err := h.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +174,7 @@ func (h *Herder) waitStopped(ctx context.Context, name string) (*state.Connector
 // for a connector that is not stopped.
 func (h *Herder) waitEnded(ctx context.Context, name string) (bool, error) {
 	for deadline := time.Now().Add(stopLimit); time.Now().Before(deadline); {
-		c, err := h.connector(name)
+		c, err := h.cluster.connector(name)
 		if err != nil || c.Target != commandv1.TargetState_TARGET_STATE_STOPPED {
 			return false, err
 		}
@@ -219,7 +234,7 @@ func (h *Herder) renew(ctx context.Context, name string) error {
 	defer h.claims.release(name)
 	ctx, cancel := context.WithTimeout(ctx, offsetsLimit)
 	defer cancel()
-	c, err := h.connector(name)
+	c, err := h.cluster.connector(name)
 	if err != nil || c.Target == commandv1.TargetState_TARGET_STATE_STOPPED && h.c.Running(name) {
 		return nil // deleted, or its last tasks are ending
 	}
@@ -227,13 +242,13 @@ func (h *Herder) renew(ctx context.Context, name string) error {
 	if err != nil || p.Kind == connectors.KindSource {
 		return err
 	}
-	s, err := h.storedBy(c)
+	s, err := h.kafka.storedBy(c)
 	if err != nil { // a secret of another system may be gone since it was stopped, and is not needed for this
-		k := h.brokers()
+		k := h.kafka.brokers()
 		s = &offsetStore{group: &offset.Group{Kafka: k, Name: k.Names.Group(name, c.Config[config.GroupOverride])}}
 	}
 	return s.group.Renew(ctx, func() bool {
-		now, err := h.connector(name)
+		now, err := h.cluster.connector(name)
 		return err == nil && hasNoTasks(now)
 	})
 }
@@ -259,7 +274,7 @@ func (h *Herder) noteOffsets(ctx context.Context, name string, in api.Offsets) {
 	if runes := []rune(detail); len(runes) > 1000 {
 		detail = string(runes[:1000]) + "…"
 	}
-	h.noteChange(ctx, &commandv1.NoteChange{Kind: commandv1.ChangeKind_CHANGE_KIND_OFFSETS, Name: name, Detail: detail})
+	h.optional.noteChange(ctx, &commandv1.NoteChange{Kind: commandv1.ChangeKind_CHANGE_KIND_OFFSETS, Name: name, Detail: detail})
 }
 
 func (h *Herder) alterOffsets(ctx context.Context, name string, in api.Offsets) error {
@@ -273,7 +288,7 @@ func (h *Herder) alterOffsets(ctx context.Context, name string, in api.Offsets) 
 		return err
 	}
 	defer release()
-	s, err := h.storedBy(c)
+	s, err := h.kafka.storedBy(c)
 	if err != nil {
 		return err
 	}
@@ -359,7 +374,7 @@ func (h *Herder) resetOffsets(ctx context.Context, name string) error {
 		return err
 	}
 	defer release()
-	s, err := h.storedBy(c)
+	s, err := h.kafka.storedBy(c)
 	if err != nil {
 		return err
 	}
@@ -379,13 +394,13 @@ func (h *Herder) resetOffsets(ctx context.Context, name string) error {
 		if err := s.source.Reset(ctx); err != nil {
 			return fault.New(fault.Internal, "Failed to reset offsets for source connector %s: %v", name, err)
 		}
-		h.note(name, "")
+		h.notices.note(name, "")
 		return h.void(ctx, s.plugin, &commandv1.VoidOffsets{Connector: name})
 	}
 	if err := s.group.Reset(ctx); err != nil {
 		return fault.New(fault.Internal, "Failed to reset consumer group offsets for connector %s: %v", name, err)
 	}
-	h.note(name, "")
+	h.notices.note(name, "")
 	return h.void(ctx, s.plugin, &commandv1.VoidOffsets{Connector: name})
 }
 
@@ -393,7 +408,7 @@ func (h *Herder) resetOffsets(ctx context.Context, name string) error {
 // where it was, and the request can be repeated. Of a source it says that it may have no offsets any more.
 func (h *Herder) void(ctx context.Context, p *connectors.Plugin, v *commandv1.VoidOffsets) error {
 	// A pipeline's step must know that a user has deleted its offsets, and not Kafka.
-	if p.Kind == connectors.KindTransform && h.pipelineOf(v.Connector) == "" {
+	if p.Kind == connectors.KindTransform && h.cluster.pipelineOf(v.Connector) == "" {
 		return nil
 	}
 	r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_VoidOffsets{VoidOffsets: v}})

@@ -23,7 +23,7 @@ func (h *Herder) RestartFailed(ctx context.Context) (*api.Restarted, error) {
 	var units []state.UnitID
 	for _, c := range all {
 		before := len(units)
-		for task, u := range h.units(c) {
+		for task, u := range h.cluster.units(c) {
 			if u.state != "FAILED" {
 				continue
 			}
@@ -45,7 +45,7 @@ const resumeLimit = 10 * time.Second
 // Skip has tasks of a sink or transform continue after the record at which each has failed. All before it is done: a
 // task that fails at a record has seen to that.
 func (h *Herder) Skip(ctx context.Context, name string, in api.SkipRequest) (list []api.SkippedRecord, err error) {
-	c, err := h.connector(name)
+	c, err := h.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
@@ -92,11 +92,11 @@ func (h *Herder) Skip(ctx context.Context, name string, in api.SkipRequest) (lis
 
 // PreviewOffsets tells what changing offsets would mean, or, when none are given, deleting them all.
 func (h *Herder) PreviewOffsets(ctx context.Context, name string, in api.Offsets) (*api.OffsetsPreview, error) {
-	c, err := h.connector(name)
+	c, err := h.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
-	s, err := h.storedBy(c)
+	s, err := h.kafka.storedBy(c)
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +177,7 @@ func (h *Herder) previewGroup(ctx context.Context, c *state.Connector, in api.Of
 	if c.Config[config.OffsetReset] == "latest" {
 		at = kafka.Latest
 	}
-	admin, err := kafka.NewAdmin(ctx, h.brokers())
+	admin, err := kafka.NewAdmin(ctx, h.kafka.brokers())
 	if err != nil {
 		return err
 	}

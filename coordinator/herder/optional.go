@@ -23,16 +23,19 @@ type ChangeNoter interface {
 	NoteChange(ctx context.Context, n *commandv1.NoteChange)
 }
 
-func (h *Herder) eventLog() session.EventLog {
-	if c, ok := h.c.(EventLogger); ok {
+// optionalCluster calls the optional interfaces of a Cluster, and has a default for each.
+type optionalCluster struct{ c Cluster }
+
+func (oc optionalCluster) eventLog() session.EventLog {
+	if c, ok := oc.c.(EventLogger); ok {
 		return c.EventLog()
 	}
-	lister, _ := h.c.(EventLister)
+	lister, _ := oc.c.(EventLister)
 	return unstoredEvents{lister}
 }
 
-func (h *Herder) noteChange(ctx context.Context, n *commandv1.NoteChange) {
-	if c, ok := h.c.(ChangeNoter); ok {
+func (oc optionalCluster) noteChange(ctx context.Context, n *commandv1.NoteChange) {
+	if c, ok := oc.c.(ChangeNoter); ok {
 		c.NoteChange(ctx, n)
 	}
 }

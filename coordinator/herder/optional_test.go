@@ -23,7 +23,7 @@ func (firstRelease) Events(connector string) []session.Event {
 
 func TestClusterWithoutEventLog(t *testing.T) {
 	t.Parallel()
-	log := New(firstRelease{}, Kafka{}).eventLog()
+	log := optionalCluster{firstRelease{}}.eventLog()
 	if got := log.Events("shop"); len(got) != 1 || got[0].Detail != "shop" {
 		t.Errorf("got the events %+v, want those of the cluster", got)
 	}

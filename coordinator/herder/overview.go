@@ -53,7 +53,7 @@ func (h *Herder) Overview() *api.Overview {
 
 // Revisions returns the revisions of a connector's endpoints, except that of its logs.
 func (h *Herder) Revisions(name string) (out api.Revisions) {
-	log := h.eventLog()
+	log := h.optional.eventLog()
 	term, _ := log.Term()
 	var event, change uint64
 	if list := log.Events(name); len(list) > 0 {
@@ -89,7 +89,7 @@ func (h *Herder) brief(c *state.Connector, audited bool) api.Brief {
 	}
 	h.c.View(func(s *state.State) { out.Pipeline = s.PipelineOf(c.Name) })
 	out.Function, _ = state.FunctionOf(c.Config)
-	units := h.units(c)
+	units := h.cluster.units(c)
 	head := units[state.PlanningHalf]
 	out.State, out.Problem = head.state, gist(head.s.GetTrace())
 	if audited {
@@ -123,7 +123,7 @@ func (h *Herder) brief(c *state.Connector, audited bool) api.Brief {
 		out.State = "STOPPED"
 	}
 	if out.State == "UNASSIGNED" && out.Problem == "" {
-		out.Problem = h.nowhere(c)
+		out.Problem = h.cluster.nowhere(c)
 	}
 	out.Problem = cmp.Or(out.Problem, dataProblem(h.judge(c, units)))
 	out.RecordsPerSecond = round2(sum.RecordsPerSecond)

@@ -17,13 +17,13 @@ const (
 )
 
 // ownTopic names a topic of the leader. topics.regex never matches it.
-func (h *Herder) ownTopic(content string) string {
-	return h.kafka.Config.Names.Leader(h.kafka.OffsetsTopic, content)
+func (ka *kafkaAccess) ownTopic(content string) string {
+	return ka.Config.Names.Leader(ka.OffsetsTopic, content)
 }
 
 // topicWriter writes to a topic of the leader. It belongs to the goroutine of run.
 type topicWriter struct {
-	h        *Herder
+	kafka    *kafkaAccess
 	topic    string
 	config   kafka.TopicConfig
 	producer *kafka.Producer // nil until there is something to store, and after an error
@@ -57,7 +57,7 @@ func (w *topicWriter) openProducer(ctx context.Context) error {
 	if w.producer != nil {
 		return nil
 	}
-	k := w.h.brokers()
+	k := w.kafka.brokers()
 	a, err := kafka.NewAdmin(ctx, k)
 	if err != nil {
 		return err

@@ -267,11 +267,11 @@ func (c pipelineCluster) check(ctx context.Context, given map[string]string, off
 }
 
 func (c pipelineCluster) Report(name string) stored.Report {
-	connector, err := c.h.connector(name)
+	connector, err := c.h.cluster.connector(name)
 	if err != nil {
 		return stored.Report{}
 	}
-	units := c.h.units(connector)
+	units := c.h.cluster.units(connector)
 	tasks := c.h.taskProgress(connector, units)
 	outdated := func(t api.TaskProgress) bool { return t.Epoch < connector.Generation }
 	return stored.Report{
@@ -299,10 +299,10 @@ func (c pipelineCluster) AwaitStop(ctx context.Context, name string) error {
 	return err
 }
 
-func (c pipelineCluster) TopicPrefix() string { return c.h.brokers().Names.PipelinePrefix() }
+func (c pipelineCluster) TopicPrefix() string { return c.h.kafka.brokers().Names.PipelinePrefix() }
 
 func (c pipelineCluster) StateTopic(connector string) string {
-	return keyed.Changelog(c.h.brokers().Names.Group(connector, ""))
+	return keyed.Changelog(c.h.kafka.brokers().Names.Group(connector, ""))
 }
 
 func (c pipelineCluster) Readers(topic string) (names []string) {
@@ -318,28 +318,19 @@ func (c pipelineCluster) Readers(topic string) (names []string) {
 	return names
 }
 
-func (c pipelineCluster) Kafka() kafka.Config { return c.h.brokers() }
-
-func (c pipelineCluster) withAdmin(ctx context.Context, f func(*kafka.Admin) error) error {
-	admin, err := kafka.NewAdmin(ctx, c.Kafka())
-	if err != nil {
-		return err
-	}
-	defer admin.Close()
-	return f(admin)
-}
+func (c pipelineCluster) Kafka() kafka.Config { return c.h.kafka.brokers() }
 
 func (c pipelineCluster) DeleteTopic(ctx context.Context, topic string) error {
-	return c.withAdmin(ctx, func(admin *kafka.Admin) error { return admin.DeleteTopic(ctx, topic) })
+	return c.h.kafka.withAdmin(ctx, func(admin *kafka.Admin) error { return admin.DeleteTopic(ctx, topic) })
 }
 
 func (c pipelineCluster) LoadParked(ctx context.Context, log *parked.Log) error {
-	return c.withAdmin(ctx, func(admin *kafka.Admin) error { return log.Load(ctx, c.Kafka(), admin) })
+	return c.h.kafka.withAdmin(ctx, func(admin *kafka.Admin) error { return log.Load(ctx, c.Kafka(), admin) })
 }
 
 // SinkNotes implements stored.Cluster.
 func (c pipelineCluster) SinkNotes(ctx context.Context, name string) (notes map[string]json.RawMessage, err error) {
-	err = c.withAdmin(ctx, func(admin *kafka.Admin) (err error) {
+	err = c.h.kafka.withAdmin(ctx, func(admin *kafka.Admin) (err error) {
 		notes, err = kafka.ReadNotes(ctx, c.Kafka(), admin, c.h.kafka.OffsetsTopic, name)
 		return err
 	})
@@ -347,7 +338,7 @@ func (c pipelineCluster) SinkNotes(ctx context.Context, name string) (notes map[
 }
 
 func (c pipelineCluster) SaveNotes(ctx context.Context, owner string, notes []connectors.Note) error {
-	return c.withAdmin(ctx, func(admin *kafka.Admin) error {
+	return c.h.kafka.withAdmin(ctx, func(admin *kafka.Admin) error {
 		topic := c.h.kafka.OffsetsTopic
 		partitions, err := admin.Partitions(ctx, topic)
 		messages := make([]kafka.Message, len(notes))
@@ -381,7 +372,7 @@ func (c pipelineCluster) Rewind(ctx context.Context, connector string, offsets m
 }
 
 func (c pipelineCluster) StartAtEnd(ctx context.Context, connector, topic string) error {
-	return c.withAdmin(ctx, func(admin *kafka.Admin) error {
+	return c.h.kafka.withAdmin(ctx, func(admin *kafka.Admin) error {
 		topics, err := admin.Topics(ctx)
 		if err != nil || !slices.Contains(topics, topic) {
 			return err
@@ -400,7 +391,7 @@ func (c pipelineCluster) StartAtEnd(ctx context.Context, connector, topic string
 
 // TopicRange implements stored.Cluster.
 func (c pipelineCluster) TopicRange(ctx context.Context, topic string) (first, end int64, err error) {
-	err = c.withAdmin(ctx, func(admin *kafka.Admin) error {
+	err = c.h.kafka.withAdmin(ctx, func(admin *kafka.Admin) error {
 		topics, err := admin.Topics(ctx) // asking for the topic itself could create it
 		if err != nil || !slices.Contains(topics, topic) {
 			return cmp.Or(err, kafka.ErrUnknownTopic)

@@ -42,9 +42,9 @@ type wired struct {
 	writers, readers, dead map[string][]string
 }
 
-func (h *Herder) wired() wired {
+func (cv clusterView) wired() wired {
 	w := wired{dead: map[string][]string{}}
-	h.c.View(func(s *state.State) { w.all = s.Connectors() })
+	cv.View(func(s *state.State) { w.all = s.Connectors() })
 	w.writers, w.readers = wiring(w.all)
 	for _, c := range w.all {
 		if t := c.Config[config.DeadTopic]; t != "" {
@@ -71,7 +71,7 @@ func (w wired) used(topic string) bool {
 
 // TopicUsers returns the connectors that read a topic, and those that write records or dead letters to it.
 func (h *Herder) TopicUsers(topic string) (readers, writers []string) {
-	w := h.wired()
+	w := h.cluster.wired()
 	return w.readers[topic], slices.Concat(w.writers[topic], w.dead[topic])
 }
 
@@ -83,8 +83,8 @@ type reading struct {
 }
 
 // readingOf finds how to read a topic. A connector that reads it knows best what is in it, then one that writes it.
-func (h *Herder) readingOf(w wired, topic, connector string) (reading, error) {
-	out := reading{kafka: h.brokers()}
+func (ka *kafkaAccess) readingOf(w wired, topic, connector string) (reading, error) {
+	out := reading{kafka: ka.brokers()}
 	candidates := slices.Concat(w.readers[topic], w.writers[topic], w.dead[topic])
 	if connector != "" {
 		if w.connector(connector) == nil {
@@ -136,7 +136,7 @@ func (h *Herder) enter(ctx context.Context) (leave func(), err error) {
 func (h *Herder) ListTopics(ctx context.Context, all bool) ([]api.Topic, error) {
 	ctx, cancel := context.WithTimeout(ctx, pageTime)
 	defer cancel()
-	a, err := kafka.NewAdmin(ctx, h.brokers())
+	a, err := kafka.NewAdmin(ctx, h.kafka.brokers())
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +145,7 @@ func (h *Herder) ListTopics(ctx context.Context, all bool) ([]api.Topic, error) 
 	if err != nil {
 		return nil, fmt.Errorf("cannot list topics: %w", err)
 	}
-	w, out := h.wired(), []api.Topic{}
+	w, out := h.cluster.wired(), []api.Topic{}
 	for _, name := range slices.Sorted(maps.Keys(sizes)) {
 		if all && !strings.HasPrefix(name, "__") || w.used(name) {
 			out = append(out, api.Topic{
@@ -159,11 +159,11 @@ func (h *Herder) ListTopics(ctx context.Context, all bool) ([]api.Topic, error) 
 
 // Records returns a page of a topic. all: the topic may also be one that no connector uses.
 func (h *Herder) Records(ctx context.Context, topic string, in api.RecordsQuery, all bool) (*api.Records, error) {
-	w := h.wired()
+	w := h.cluster.wired()
 	if !all && !w.used(topic) {
 		return nil, fault.New(fault.NotFound, "No connector uses topic %s; the records of other topics need the role admin", topic)
 	}
-	r, err := h.readingOf(w, topic, in.Connector)
+	r, err := h.kafka.readingOf(w, topic, in.Connector)
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +189,7 @@ func (h *Herder) Records(ctx context.Context, topic string, in api.RecordsQuery,
 	}
 	var replayed dlq.Replayed
 	if len(w.dead[topic]) > 0 {
-		if replayed, err = dlq.ReadReplayed(ctx, h.brokers(), h.kafka.OffsetsTopic, topic); err != nil {
+		if replayed, err = dlq.ReadReplayed(ctx, h.kafka.brokers(), h.kafka.OffsetsTopic, topic); err != nil {
 			return nil, err
 		}
 	}

@@ -98,8 +98,8 @@ func (r *Results) locked(f func()) {
 
 // KeepResults restores and stores the Results while this node leads. It returns when ctx ends.
 func (h *Herder) KeepResults(ctx context.Context, log *slog.Logger) {
-	writer := topicWriter{h: h, topic: h.ownTopic("comparisons"), config: kafka.HistoryTopicConfig()}
-	s := &resultStore{writer, h.Results()}
+	writer := topicWriter{kafka: h.kafka, topic: h.kafka.ownTopic("comparisons"), config: kafka.HistoryTopicConfig()}
+	s := &resultStore{writer, h.Results(), h.cluster, h.optional, &h.comparisons}
 	s.run(ctx, s.sync, func(err error) {
 		s.locked(func() { s.term.Settled = !s.term.Since.IsZero() })
 		log.Warn("cannot keep the results of comparisons in Kafka, so the next leader will not know them. "+
@@ -112,10 +112,13 @@ func (h *Herder) KeepResults(ctx context.Context, log *slog.Logger) {
 type resultStore struct {
 	topicWriter
 	*Results
+	cluster     clusterView
+	optional    optionalCluster
+	comparisons *comparisons
 }
 
 func (s *resultStore) sync(ctx context.Context) error {
-	now, leading := s.h.eventLog().Term()
+	now, leading := s.optional.eventLog().Term()
 	var batch map[string][]byte
 	s.locked(func() {
 		if !leading {
@@ -126,7 +129,7 @@ func (s *resultStore) sync(ctx context.Context) error {
 		batch = maps.Clone(s.unstored)
 	})
 	var prefix string
-	s.h.c.View(func(st *state.State) { prefix = st.Cluster().GetClusterId() + "/" })
+	s.cluster.View(func(st *state.State) { prefix = st.Cluster().GetClusterId() + "/" })
 	switch {
 	case !leading:
 		s.closeProducer()
@@ -156,7 +159,7 @@ func (s *resultStore) sync(ctx context.Context) error {
 }
 
 func (s *resultStore) restore(ctx context.Context, prefix string) error {
-	k := s.h.brokers()
+	k := s.kafka.brokers()
 	a, err := kafka.NewAdmin(ctx, k)
 	if err != nil {
 		return err
@@ -175,7 +178,7 @@ func (s *resultStore) restore(ctx context.Context, prefix string) error {
 		return err
 	}
 	s.locked(func() { s.restored = values })
-	s.h.comparisons.restore()
+	s.comparisons.restore()
 	s.locked(func() { s.term.Restored, s.term.Settled = true, true })
 	return nil
 }

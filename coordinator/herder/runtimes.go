@@ -16,15 +16,15 @@ import (
 )
 
 // lacksWorker reports whether labels are needed that no live worker has.
-func (h *Herder) lacksWorker(labels map[string]string) bool {
-	return len(labels) > 0 && !slices.ContainsFunc(h.c.Info().Nodes, func(n *clusterv1.NodeInfo) bool {
+func (cv clusterView) lacksWorker(labels map[string]string) bool {
+	return len(labels) > 0 && !slices.ContainsFunc(cv.Info().Nodes, func(n *clusterv1.NodeInfo) bool {
 		return n.Worker && n.Alive && assign.Allowed(n.Labels, labels)
 	})
 }
 
 // checkRuntime refuses a version of a function that no live worker can run.
 func (h *Herder) checkRuntime(settings map[string]string) error {
-	if h.lacksWorker(runtimes.Needed(settings)) {
+	if h.cluster.lacksWorker(runtimes.Needed(settings)) {
 		return fault.New(fault.Invalid, "No live worker has the runtime %s: install it on a worker and restart that, "+
 			"or build the function again", settings[runtimes.Key])
 	}
@@ -38,7 +38,7 @@ func (h *Herder) missingRuntime(c *state.Connector) string {
 	}
 	var labels map[string]string
 	h.c.View(func(s *state.State) { labels = reconcile.NeededLabels(s, c) })
-	if h.lacksWorker(labels) {
+	if h.cluster.lacksWorker(labels) {
 		return fmt.Sprintf("no live worker has the function's runtime, %v: start one, or deploy the function again", labels)
 	}
 	return ""

@@ -22,7 +22,7 @@ var notInTopicNames = regexp.MustCompile(`[^a-zA-Z0-9._-]`)
 // writeDeadLetters copies the records at which tasks have failed to the connector's dead letter queue. It adds a queue
 // to the config if there is none, because the console and the command line find queues by the configs.
 func (h *Herder) writeDeadLetters(ctx context.Context, c *state.Connector, list []api.SkippedRecord) error {
-	r, err := h.readingOf(h.wired(), list[0].Topic, c.Name)
+	r, err := h.kafka.readingOf(h.cluster.wired(), list[0].Topic, c.Name)
 	if err != nil {
 		return err
 	}

@@ -12,15 +12,15 @@ import (
 )
 
 // pipelineOf returns the name of a connector's pipeline, or "" if it has none.
-func (h *Herder) pipelineOf(connector string) (name string) {
-	h.c.View(func(s *state.State) { name = s.PipelineOf(connector) })
+func (cv clusterView) pipelineOf(connector string) (name string) {
+	cv.View(func(s *state.State) { name = s.PipelineOf(connector) })
 	return name
 }
 
 // noteSkip marks a pipeline if a change of offsets makes its sink or step skip records. A nil
 // change deletes all offsets. It runs first, so that a crash cannot leave a gap without a mark.
 func (h *Herder) noteSkip(ctx context.Context, name string, change *api.Offsets) error {
-	pipeline := h.pipelineOf(name)
+	pipeline := h.cluster.pipelineOf(name)
 	if pipeline == "" {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (h *Herder) noteSkip(ctx context.Context, name string, change *api.Offsets)
 }
 
 func (h *Herder) wouldSkip(ctx context.Context, c *state.Connector, change *api.Offsets) (bool, error) {
-	s, err := h.storedBy(c)
+	s, err := h.kafka.storedBy(c)
 	if err != nil || s.group == nil {
 		return false, err
 	}

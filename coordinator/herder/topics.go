@@ -13,7 +13,7 @@ import (
 // there, as in Kafka Connect.
 func (h *Herder) Topics(name string) map[string]api.Topics {
 	t := api.Topics{Topics: []string{}}
-	if c, err := h.connector(name); err == nil {
+	if c, err := h.cluster.connector(name); err == nil {
 		t.Topics = append(t.Topics, c.Topics...)
 	}
 	return map[string]api.Topics{name: t}

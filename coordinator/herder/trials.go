@@ -120,7 +120,7 @@ type trialPage struct {
 
 // trialRecords reads what is to be tried.
 func (h *Herder) trialRecords(ctx context.Context, in api.Trial) (trialPage, *browse.Viewer, error) {
-	r, err := h.readingOf(h.wired(), in.Topic, "")
+	r, err := h.kafka.readingOf(h.cluster.wired(), in.Topic, "")
 	if err != nil {
 		return trialPage{}, nil, err
 	}
@@ -160,12 +160,12 @@ func (h *Herder) run(in *api.TrialRun) (out *api.NodeRun, workers []string, err 
 		Config: map[string]string{config.ConnectorClass: transformClass},
 	}
 	if in.Connector != "" {
-		c, err := h.connector(in.Connector)
+		c, err := h.cluster.connector(in.Connector)
 		if err != nil {
 			return nil, nil, err
 		}
 		out.Config = maps.Clone(c.Config)
-		for _, u := range h.units(c) {
+		for _, u := range h.cluster.units(c) {
 			workers = append(workers, u.worker)
 		}
 	}

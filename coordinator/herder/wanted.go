@@ -46,7 +46,7 @@ func (h *Herder) WorkersWanted() int {
 	var loads []*clusterv1.FunctionLoad
 	for _, c := range all {
 		trend := h.history.trend(c.Name)
-		for task, u := range h.units(c) {
+		for task, u := range h.cluster.units(c) {
 			if task != state.PlanningHalf && u.state == "RUNNING" {
 				tasks = append(tasks, placed{u.worker, trend})
 				if p := u.s.GetProgress(); p.GetFunctionState() != nil { // only a deployed function spreads
