@@ -153,24 +153,7 @@ func Run(
 	}
 	l.offsets = newOffsetKeeper(d, task, admin, l.tables, from, own)
 	l.offsets.joins = joins
-	l.decoder = newRowDecoder(d, task, dec, l.tables.selectsMessage)
-	_, marks := task.(offsetMarker)
-	l.holder = &holder{
-		Deps: d, tables: l.tables, requests: &l.requests, durable: l.offsets.durable,
-		hasSteps: inline != nil, hasVirtualPartitions: own != nil || marks,
-	}
-	l.rejecter = &rejecter{
-		Deps: d, admin: admin, tables: l.tables, holder: l.holder, letters: l.letters, batch: &l.batch,
-		isInTransaction: func() bool { return l.within || l.open.staged },
-		rejected:        map[recordPlace]bool{}, failed: map[place]bool{},
-	}
-	_, gathers := task.(connectors.Gatherer)
-	l.catcher = &catcher{
-		Deps: d, admin: admin, tables: l.tables, holder: l.holder, offsets: l.offsets, writer: l, now: &l.now,
-		gathers: gathers,
-	}
-	l.check = &targetCheck{Deps: d, task: task, tables: l.tables, offsets: l.offsets, requested: &l.requests.check}
-	l.sharing = sharing{Deps: d, tables: l.tables}
+	l.connectParts(dec)
 	l.saved, l.requests.saved, l.spreading = saved, saved, spreading
 	l.open.reset()
 	l.startTracing(function)
@@ -234,7 +217,7 @@ func Run(
 	if err := l.offsets.commit(last); err != nil {
 		d.Logger.Debug("last commit of the group's offsets", "err", err)
 	}
-	if !gathers || !l.holder.catching {
+	if !l.catcher.gathers || !l.holder.catching {
 		if err := l.tables.save(last); err != nil {
 			d.Logger.Debug("cannot store the counters of tables", "err", err)
 		}
@@ -252,6 +235,8 @@ func StepDeps(d runner.Deps) runner.Deps {
 	return d
 }
 
+// loop takes inputs to the target, and decides when each of its parts runs. It owns the batch and the
+// target's open transaction.
 type loop struct {
 	runner.Deps
 	traces *tracing.Sink // nil while tracing is off
@@ -313,6 +298,29 @@ func placeOf(m kafka.Fetched) place { return place{m.Topic, m.Partition, m.Offse
 type recordPlace struct {
 	place
 	nth int32
+}
+
+// connectParts creates the parts that build on the catalog and the offsets.
+func (l *loop) connectParts(dec Decoder) {
+	d, task := l.Deps, l.task
+	l.decoder = newRowDecoder(d, task, dec, l.tables.selectsMessage)
+	_, marks := task.(offsetMarker)
+	l.holder = &holder{
+		Deps: d, tables: l.tables, requests: &l.requests, durable: l.offsets.durable,
+		hasSteps: l.function != nil, hasVirtualPartitions: l.offsets.own != nil || marks,
+	}
+	l.rejecter = &rejecter{
+		Deps: d, admin: l.admin, tables: l.tables, holder: l.holder, letters: l.letters, batch: &l.batch,
+		isInTransaction: func() bool { return l.within || l.open.staged },
+		rejected:        map[recordPlace]bool{}, failed: map[place]bool{},
+	}
+	_, gathers := task.(connectors.Gatherer)
+	l.catcher = &catcher{
+		Deps: d, admin: l.admin, tables: l.tables, holder: l.holder, offsets: l.offsets, writer: l, now: &l.now,
+		gathers: gathers,
+	}
+	l.check = &targetCheck{Deps: d, task: task, tables: l.tables, offsets: l.offsets, requested: &l.requests.check}
+	l.sharing = sharing{Deps: d, tables: l.tables}
 }
 
 func (l *loop) close() {
