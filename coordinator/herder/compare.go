@@ -50,13 +50,24 @@ type comparisons struct {
 	prover  Prover
 }
 
+// ComparisonRunner runs comparisons of tables, and keeps their results for later leaders.
+type ComparisonRunner struct {
+	cluster  clusterView
+	kafka    *kafkaAccess
+	optional optionalCluster
+	// comparer points to Herder.Comparer, which the node sets after New.
+	comparer *Comparer
+
+	comparisons comparisons
+}
+
 // Compare starts a comparison, which goes on when the request has ended.
-func (h *Herder) Compare(ctx context.Context, in api.CompareTables) (*api.Comparison, error) {
-	if h.Comparer == nil {
+func (cr *ComparisonRunner) Compare(ctx context.Context, in api.CompareTables) (*api.Comparison, error) {
+	if *cr.comparer == nil {
 		return nil, fault.New(fault.Unavailable, "This node cannot compare tables")
 	}
 	for _, name := range []string{in.Source, in.Sink} {
-		if _, err := h.cluster.connector(name); err != nil {
+		if _, err := cr.cluster.connector(name); err != nil {
 			return nil, err
 		}
 	}
@@ -66,16 +77,16 @@ func (h *Herder) Compare(ctx context.Context, in api.CompareTables) (*api.Compar
 	}}
 	run, cancel := context.WithTimeout(context.WithoutCancel(ctx), comparisonTime)
 	x.stop = cancel
-	if err := h.comparisons.add(x); err != nil {
+	if err := cr.comparisons.add(x); err != nil {
 		cancel()
 		return nil, err
 	}
 	go func() { // ends with the comparison, or with stop
 		defer cancel()
-		err := h.Comparer(run, in, h.comparisons.events(x))
-		h.comparisons.end(x, err, run.Err())
+		err := (*cr.comparer)(run, in, cr.comparisons.events(x))
+		cr.comparisons.end(x, err, run.Err())
 	}()
-	return h.Comparison(x.out.ID)
+	return cr.Comparison(x.out.ID)
 }
 
 func (c *comparisons) add(x *comparison) error {
@@ -133,11 +144,11 @@ func (c *comparisons) end(x *comparison, err, stopped error) {
 }
 
 // Comparisons returns all that this node knows of, newest first, without the rows that differ.
-func (h *Herder) Comparisons() *api.Comparisons {
-	h.comparisons.mu.Lock()
-	defer h.comparisons.mu.Unlock()
+func (cr *ComparisonRunner) Comparisons() *api.Comparisons {
+	cr.comparisons.mu.Lock()
+	defer cr.comparisons.mu.Unlock()
 	out := &api.Comparisons{Comparisons: []api.Comparison{}}
-	for _, x := range slices.Backward(h.comparisons.all) {
+	for _, x := range slices.Backward(cr.comparisons.all) {
 		c := x.now()
 		for i := range c.Reports {
 			c.Reports[i].Differences = []api.RowDifference{}
@@ -156,20 +167,20 @@ func (x *comparison) now() api.Comparison {
 }
 
 // Comparison returns one with the rows that differ.
-func (h *Herder) Comparison(id string) (*api.Comparison, error) {
-	x, err := h.comparisons.find(id)
+func (cr *ComparisonRunner) Comparison(id string) (*api.Comparison, error) {
+	x, err := cr.comparisons.find(id)
 	if err != nil {
 		return nil, err
 	}
-	h.comparisons.mu.Lock()
-	defer h.comparisons.mu.Unlock()
+	cr.comparisons.mu.Lock()
+	defer cr.comparisons.mu.Unlock()
 	out := x.now()
 	return &out, nil
 }
 
 // StopComparison ends a comparison. Its finished reports stay.
-func (h *Herder) StopComparison(id string) error {
-	x, err := h.comparisons.find(id)
+func (cr *ComparisonRunner) StopComparison(id string) error {
+	x, err := cr.comparisons.find(id)
 	if err == nil {
 		x.stop()
 	}

@@ -41,7 +41,7 @@ func (h *Herder) judge(c *state.Connector, units map[int32]unit) []health.Proble
 			in.Unplaceable = h.cluster.nowhere(c)
 		}
 	}
-	if p := h.Prover(); p != nil {
+	if p := h.ComparisonRunner.Prover(); p != nil {
 		in.Findings = p.Findings(c.Name)
 	}
 	return append(health.Judge(in), h.emptyTables(c, units[0])...)

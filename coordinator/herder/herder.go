@@ -56,12 +56,15 @@ type Kafka struct {
 	OffsetsTopic string
 }
 
-// Herder manages connectors.
+// Herder connects the types that manage the cluster, one for each job, and runs their background
+// work. It embeds them, because earlier releases had their methods on Herder.
 type Herder struct {
 	// Comparer compares tables for Compare; nil: this node cannot. Set it before the first request.
 	Comparer Comparer
 	// OutsideUsage counts the calls of comparisons, previews and trials.
 	OutsideUsage OutsideUsage
+
+	*ComparisonRunner
 
 	c        Cluster
 	cluster  clusterView
@@ -70,7 +73,6 @@ type Herder struct {
 	notices  *connectorNotices
 	claims   *claims
 
-	comparisons comparisons
 	// reads has room for requests that read topics.
 	reads chan struct{}
 	// previews has room for those who look into sources.
@@ -101,7 +103,10 @@ func New(c Cluster, k Kafka) *Herder {
 	h.optional = optionalCluster{c}
 	h.notices = newConnectorNotices(h.cluster, h.kafka)
 
-	h.fingerprints = &fingerprints{cluster: h.cluster, kafka: h.kafka, results: h.Results()}
+	h.ComparisonRunner = &ComparisonRunner{
+		cluster: h.cluster, kafka: h.kafka, optional: h.optional, comparer: &h.Comparer,
+	}
+	h.fingerprints = &fingerprints{cluster: h.cluster, kafka: h.kafka, results: h.ComparisonRunner.Results()}
 	h.pipelines = pipeline.NewService(pipelineCluster{h})
 	return h
 }

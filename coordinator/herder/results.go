@@ -27,13 +27,13 @@ type Prover interface {
 }
 
 // SetProver must be called before the first request.
-func (h *Herder) SetProver(p Prover) { h.comparisons.prover = p }
+func (cr *ComparisonRunner) SetProver(p Prover) { cr.comparisons.prover = p }
 
 // Prover returns nil if this node has none.
-func (h *Herder) Prover() Prover { return h.comparisons.prover }
+func (cr *ComparisonRunner) Prover() Prover { return cr.comparisons.prover }
 
 // Results returns the store for the results of comparisons.
-func (h *Herder) Results() *Results { return &h.comparisons.results }
+func (cr *ComparisonRunner) Results() *Results { return &cr.comparisons.results }
 
 // Results is a map that each leader passes to the next through a compacted topic. No method waits for Kafka.
 type Results struct {
@@ -97,9 +97,9 @@ func (r *Results) locked(f func()) {
 }
 
 // KeepResults restores and stores the Results while this node leads. It returns when ctx ends.
-func (h *Herder) KeepResults(ctx context.Context, log *slog.Logger) {
-	writer := topicWriter{kafka: h.kafka, topic: h.kafka.ownTopic("comparisons"), config: kafka.HistoryTopicConfig()}
-	s := &resultStore{writer, h.Results(), h.cluster, h.optional, &h.comparisons}
+func (cr *ComparisonRunner) KeepResults(ctx context.Context, log *slog.Logger) {
+	writer := topicWriter{kafka: cr.kafka, topic: cr.kafka.ownTopic("comparisons"), config: kafka.HistoryTopicConfig()}
+	s := &resultStore{writer, cr.Results(), cr.cluster, cr.optional, &cr.comparisons}
 	s.run(ctx, s.sync, func(err error) {
 		s.locked(func() { s.term.Settled = !s.term.Since.IsZero() })
 		log.Warn("cannot keep the results of comparisons in Kafka, so the next leader will not know them. "+

@@ -26,7 +26,7 @@ type Tracer interface {
 
 // Trace follows a row to all targets of a pipeline.
 func (h *Herder) Trace(ctx context.Context, in rowtrace.Request) (*api.RowTrace, error) {
-	tracer, ok := h.Prover().(Tracer)
+	tracer, ok := h.ComparisonRunner.Prover().(Tracer)
 	if !ok {
 		return nil, fault.New(fault.Unavailable, "This node cannot trace rows")
 	}

@@ -39,7 +39,7 @@ type checkHandler func(*Server, herder.Prover, *http.Request) (int, any, error)
 
 func withProver(handle checkHandler) func(*Server, *http.Request) (int, any, error) {
 	return func(s *Server, r *http.Request) (int, any, error) {
-		if p := s.opts.Herder.Prover(); p != nil {
+		if p := s.opts.Herder.ComparisonRunner.Prover(); p != nil {
 			return handle(s, p, r)
 		}
 		return 0, nil, fault.New(fault.Unavailable, "This node cannot compare tables")

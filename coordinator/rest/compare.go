@@ -33,7 +33,7 @@ func comparisonRoutes() []route {
 }
 
 func comparisons(s *Server, _ *http.Request) (int, any, error) {
-	return http.StatusOK, s.opts.Herder.Comparisons(), nil
+	return http.StatusOK, s.opts.Herder.ComparisonRunner.Comparisons(), nil
 }
 
 func compare(s *Server, r *http.Request) (int, any, error) {
@@ -41,12 +41,12 @@ func compare(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	c, err := s.opts.Herder.Compare(r.Context(), in)
+	c, err := s.opts.Herder.ComparisonRunner.Compare(r.Context(), in)
 	return http.StatusAccepted, c, err
 }
 
 func comparison(s *Server, r *http.Request) (int, any, error) {
-	c, err := s.opts.Herder.Comparison(seg(r, 3))
+	c, err := s.opts.Herder.ComparisonRunner.Comparison(seg(r, 3))
 	if err == nil && !s.seesRecords(r) {
 		withoutValues(c.Reports)
 	}
@@ -54,7 +54,7 @@ func comparison(s *Server, r *http.Request) (int, any, error) {
 }
 
 func stopComparison(s *Server, r *http.Request) (int, any, error) {
-	return http.StatusNoContent, nil, s.opts.Herder.StopComparison(seg(r, 3))
+	return http.StatusNoContent, nil, s.opts.Herder.ComparisonRunner.StopComparison(seg(r, 3))
 }
 
 // withoutValues leaves the names of columns: rows of tables are records, which not all who may read REST may see.

@@ -187,7 +187,7 @@ func (s *Server) pipelineActions(name string) (*api.PipelineActions, error) {
 		return nil, err
 	}
 	actions := pipelines.Monitor.Actions(p)
-	if checker, ok := s.opts.Herder.Prover().(cutoverChecker); ok {
+	if checker, ok := s.opts.Herder.ComparisonRunner.Prover().(cutoverChecker); ok {
 		actions.Cutover = checker.CanCutOver(p)
 	}
 	return actions, nil

@@ -18,7 +18,7 @@ import (
 // work until its context ends.
 func (n *node) setUpComparisons() func(context.Context) {
 	h, log := n.herder, n.log.With("component", "coordinator")
-	pipelines, results := h.Pipelines(), h.Results()
+	pipelines, results := h.Pipelines(), h.ComparisonRunner.Results()
 	n.jobs = &remote.Dispatcher{
 		Self: n.id, Cluster: jobWorkers{n.coord, n.version}, Leader: n.setUpLeaderEnd, Worker: n.setUpWorkerEnd, Log: log,
 		IsWorker: slices.Contains(n.v.List(config.NodeRoles), "worker"),
@@ -37,7 +37,7 @@ func (n *node) setUpComparisons() func(context.Context) {
 	pipelines.Planner.TakesTransactions, pipelines.Planner.IsDeterministic = n.takesTransactions, n.isDeterministic
 	pipelines.Leader.SweepRates = config.SweepRates(n.v)
 	pipelines.Monitor.Comparisons, pipelines.Waiter.Probe = s.Comparisons, s.Probe
-	h.SetProver(s)
+	h.ComparisonRunner.SetProver(s)
 	n.metrics.Add(func(emit obs.Emit) {
 		if n.leads() && results.Term().Settled {
 			s.Collect(emit)
@@ -49,7 +49,7 @@ func (n *node) setUpComparisons() func(context.Context) {
 		defer background.Wait()
 		defer s.StopChecks()
 		background.Go(func() { n.jobs.Accept(ctx, n.coord.Jobs()) })
-		background.Go(func() { h.KeepResults(ctx, log) })
+		background.Go(func() { h.ComparisonRunner.KeepResults(ctx, log) })
 		for ctx.Err() == nil {
 			n.proveDuringTerm(ctx, s)
 		}
@@ -67,7 +67,7 @@ func (n *node) proveDuringTerm(ctx context.Context, s *pipelinecheck.Service) {
 	defer running.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	results := n.herder.Results()
+	results := n.herder.ComparisonRunner.Results()
 	term, leading := results.Term(), n.leads()
 	if !leading {
 		s.StopChecks()
