@@ -142,18 +142,18 @@ func ReferencedFiles(given map[string]string) (out []string) {
 // Redactor takes resolved secrets out of texts for people.
 type Redactor struct {
 	given map[string]string
-	swap  *strings.Replacer
+	swap  replacer
 }
 
 // NewRedactor looks up what the references of a config resolve to on this node.
 func NewRedactor(given map[string]string) Redactor {
 	found := map[string]string{}
 	learn(found, given, lookup)
-	return Redactor{given, replacer(found)}
+	return Redactor{given, found}
 }
 
 // Text returns s with each secret's value replaced by its reference.
-func (r Redactor) Text(s string) string { return r.swap.Replace(s) }
+func (r Redactor) Text(s string) string { return r.swap.replace(s) }
 
 // refers reports whether a key's value holds a reference.
 func (r Redactor) refers(key string) bool { return reference.MatchString(r.given[key]) }

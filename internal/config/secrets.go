@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -12,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/millrace/millrace/internal/format/redact"
 )
 
 // Secrets knows what the references in a task's configs resolve to, and hides it in all text that leaves the task. It
@@ -20,7 +21,7 @@ import (
 type Secrets struct {
 	mu    sync.Mutex        // guards: found
 	found map[string]string // form of a value → reference
-	swap  atomic.Pointer[strings.Replacer]
+	swap  atomic.Pointer[replacer]
 	// filter is the function of HideAlso, or nil.
 	filter atomic.Pointer[func(string) string]
 }
@@ -51,7 +52,7 @@ func (s *Secrets) add(given map[string]string, resolve resolver) {
 	defer s.mu.Unlock()
 	if maps.Copy(fresh, s.found); len(fresh) > len(s.found) {
 		s.found = fresh
-		s.swap.Store(replacer(s.found))
+		s.swap.Store(new(replacer(fresh)))
 	}
 }
 
@@ -66,7 +67,7 @@ func (s *Secrets) Text(text string) string {
 	if s.swap.Load() == nil {
 		return text
 	}
-	return s.swap.Load().Replace(text)
+	return s.swap.Load().replace(text)
 }
 
 // Error returns err with the secrets taken out of its text; errors.Is and As see through it.
@@ -181,13 +182,27 @@ func learn(found, given map[string]string, resolve resolver) {
 	}
 }
 
-// replacer puts references in the place of values. Where one value begins another, the longer one counts, or the rest
-// of it would stay.
-func replacer(found map[string]string) *strings.Replacer {
-	var pairs []string
-	for _, value := range slices.SortedFunc(maps.Keys(found),
-		func(a, b string) int { return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(a, b)) }) {
-		pairs = append(pairs, value, found[value])
+// replacer has the reference for each form of a value. Nobody may change it.
+type replacer map[string]string
+
+// replace puts references in the place of values, also of escaped ones.
+func (r replacer) replace(text string) string {
+	if len(r) == 0 {
+		return text
 	}
-	return strings.NewReplacer(pairs...)
+	return redact.Replace(text, redact.Find(text, r.find))
+}
+
+func (r replacer) find(text string) (matches []redact.Match) {
+	for value, ref := range r {
+		for from := 0; value != ""; from += len(value) {
+			at := strings.Index(text[from:], value)
+			if at < 0 {
+				break
+			}
+			from += at
+			matches = append(matches, redact.Match{From: from, To: from + len(value), With: ref})
+		}
+	}
+	return matches
 }
