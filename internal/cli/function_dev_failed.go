@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/function/unittest"
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 	"github.com/millrace/millrace/worker/transform"
@@ -97,7 +98,12 @@ func (s *devSession) saveTests() error {
 		if err != nil {
 			return fault.New(fault.Invalid, "cannot save a test: %v", err)
 		}
-		s.screen.note(green, "saved %s, which holds the row's real values; run it with %s", test.Path, test.Command)
+		content := "the row's real values"
+		if len(f.Hidden) > 0 {
+			content += fmt.Sprintf(", except those of %s: a text is replaced by %s, and any other value by NULL",
+				strings.Join(f.Hidden, ", "), contracts.Placeholder)
+		}
+		s.screen.note(green, "saved %s, which holds %s; run it with %s", test.Path, content, test.Command)
 	}
 	return nil
 }

@@ -20,6 +20,7 @@ type boundary struct {
 	*checkpoint
 	// recent is nil unless a column is protected.
 	recent *contracts.Recent
+	keys   contracts.KeyHider
 }
 
 // newBoundary returns nil if the task's config asks for no such check.
@@ -45,6 +46,9 @@ func newBoundary(book *contractBook) (*boundary, error) {
 	if len(protections) > 0 {
 		b.recent = &contracts.Recent{}
 		book.deps.Secrets.HideAlso(b.recent.Hide)
+		b.keys = contracts.KeyHider{
+			Protections: protections, Secret: book.deps.Settings.ParkSecret, HideText: b.recent.Hide,
+		}
 	}
 	return b, nil
 }
@@ -83,10 +87,15 @@ func (b *boundary) leave(ctx context.Context, in []kafka.Fetched, out []Outcome)
 		return err
 	}
 	for i := range out {
-		if o := &out[i]; o.Action == Fail && !o.Skipped && !contracts.IsAboutTable(o.code) {
-			b.collectValues(in[i:i+1], b.recent.Add)
-			o.Reason, o.Trace, o.Key = b.recent.Hide(o.Reason), b.recent.Hide(o.Trace), b.recent.Hide(o.Key)
+		o := &out[i]
+		if o.Action != Fail {
+			continue
 		}
+		if !o.Skipped && !contracts.IsAboutTable(o.code) {
+			b.collectValues(in[i:i+1], b.recent.Add)
+			o.Reason, o.Trace = b.recent.Hide(o.Reason), b.recent.Hide(o.Trace)
+		}
+		o.Key = b.keys.Hide(tableOf(&in[i]), o.Key)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package pipe
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -287,7 +286,7 @@ func (p *Parking) keysOf(m *kafka.Fetched) (keys []string) {
 		if len(c.Key) == 0 {
 			return nil
 		}
-		keys = append(keys, fmt.Sprintf("%.12x", sha256.Sum256([]byte(c.Row.KeyLabel(c.Key)))))
+		keys = append(keys, parked.HashKey(c.Row.KeyLabel(c.Key)))
 	}
 	return slices.Compact(keys)
 }

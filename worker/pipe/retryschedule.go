@@ -71,9 +71,12 @@ func (s *retrySchedule) applyRequests(log *parked.Log) {
 	s.requests = nil
 	s.mu.Unlock()
 	for _, r := range requests {
-		for _, q := range log.Queues() {
+		queues := log.Queues()
+		// The leader refuses an ambiguous skip, but a second row may have failed since.
+		skips := r.Action == "skip" && (r.Key == "" || parked.CountRows(queues, r.Table, r.Key) == 1)
+		for _, q := range queues {
 			if q.Matches(r.Table, r.Key) {
-				s.atOnce(q.QueueID, r.Action == "skip" && (q.Key != "" || q.Cause != ""))
+				s.atOnce(q.QueueID, skips && (q.Key != "" || q.Cause != ""))
 			}
 		}
 	}

@@ -33,6 +33,7 @@ type failureKeeper struct {
 	store       *failed.Store
 	secrets     *config.Secrets
 	protections []contracts.Protection
+	keys        contracts.KeyHider
 }
 
 // newFailureKeeper returns nil outside a pipeline's task.
@@ -41,7 +42,8 @@ func newFailureKeeper(d runner.Deps) *failureKeeper {
 	if d.FailedInputs == nil || d.Pipeline == "" || err != nil {
 		return nil
 	}
-	return &failureKeeper{store: d.FailedInputs, secrets: d.Secrets, protections: protections}
+	keys := contracts.KeyHider{Protections: protections, Secret: d.Settings.ParkSecret, HideText: d.Secrets.Text}
+	return &failureKeeper{store: d.FailedInputs, secrets: d.Secrets, protections: protections, keys: keys}
 }
 
 // keepFailures stores the inputs of the records that have failed in the function.
@@ -78,6 +80,7 @@ func (f *Function) keepChanges(s *session, m *kafka.Fetched, o *pipe.Outcome, st
 	}
 	first, k := b.Changes[0], f.opts.failures
 	in := api.FailedInput{Table: first.Schema + "." + first.Table}
+	in.Key = k.keys.Hide(in.Table, change.Row(first.Row).KeyLabel(first.Key))
 	for _, c := range b.Changes {
 		table := c.Schema + "." + c.Table
 		c.Row, c.Before = k.hideRow(table, c.Row, &in), k.hideRow(table, c.Before, &in)
@@ -86,7 +89,6 @@ func (f *Function) keepChanges(s *session, m *kafka.Fetched, o *pipe.Outcome, st
 	for i := range b.States {
 		b.States[i] = k.hideDocument(b.States[i])
 	}
-	in.Key = change.Row(first.Row).KeyLabel(first.Key)
 	for _, t := range b.Transactions {
 		in.Key, t.Context = t.Id, k.hideDocument(t.Context)
 	}
@@ -121,13 +123,13 @@ func (f *Function) keepRecord(
 	if decoded, err := codec.Decode(m); err == nil && in.Table == "" && len(decoded.Changes) > 0 { // a sink unwraps it
 		in.Table = decoded.Changes[0].Table.Database + "." + decoded.Changes[0].Table.Name
 	}
+	in.Key = k.keys.Hide(in.Table, codec.KeyLabel(m))
 	if len(k.protections) > 0 {
 		hide := func(_ *change.Change, row change.Row) change.Row { return k.hideRow(in.Table, row, &in) }
 		if _, err := codec.Rewrite(m, hide); err != nil {
 			return // the record's protected values are unknown
 		}
 	}
-	in.Key = codec.KeyLabel(m)
 	m.Key, m.Value = k.hideText(m.Key), k.hideText(m.Value)
 	sent, ok := asSent(*m)
 	if !ok {

@@ -2,8 +2,11 @@ package contracts
 
 import (
 	"slices"
+	"sort"
 	"strings"
 	"sync"
+
+	"github.com/millrace/millrace/internal/format/redact"
 )
 
 const (
@@ -31,6 +34,8 @@ type generation struct {
 	indexed int
 	set     map[string]bool
 	lengths []int
+	// starts has the first bytes of each value, which spares most places of a text the other lookups.
+	starts map[string]bool
 }
 
 // Add copies values.
@@ -56,38 +61,45 @@ func (g *generation) emptied() *generation {
 	return &generation{text: g.text[:0], ends: g.ends[:0]}
 }
 
-// Hide replaces the remembered values in a text.
+// Hide replaces the remembered values in a text, also in the escaped forms that package redact knows.
 func (r *Recent) Hide(text string) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.older.hide(r.newer.hide(text))
+	matches := redact.Find(text, func(view string) []redact.Match {
+		return r.older.appendMatches(r.newer.appendMatches(nil, view), view)
+	})
+	if len(matches) == 0 {
+		return text
+	}
+	// A text can pass here twice, and a short value can be a part of a key's placeholder by chance.
+	kept := placeholders.FindAllStringIndex(text, -1)
+	return redact.Replace(text, slices.DeleteFunc(matches, func(m redact.Match) bool {
+		next := sort.Search(len(kept), func(i int) bool { return kept[i][0] > m.From })
+		return next > 0 && m.To <= kept[next-1][1]
+	}))
 }
 
-func (g *generation) hide(text string) string {
+// appendMatches appends the longest value at each place of a text. g may be nil.
+func (g *generation) appendMatches(matches []redact.Match, text string) []redact.Match {
 	if g == nil {
-		return text
+		return matches
 	}
 	g.index()
-	var out strings.Builder
-	copied := 0
-	for at := 0; at < len(text); at++ {
+	for at := 0; at+DistinctBytesMin <= len(text); at++ {
+		if !g.starts[text[at:at+DistinctBytesMin]] {
+			continue
+		}
 		found := slices.IndexFunc(g.lengths, func(n int) bool { return at+n <= len(text) && g.set[text[at:at+n]] })
 		if found >= 0 {
-			out.WriteString(text[copied:at])
-			out.WriteString(Placeholder)
-			copied = at + g.lengths[found]
-			at = copied - 1
+			matches = append(matches, redact.Match{From: at, To: at + g.lengths[found], With: Placeholder})
 		}
 	}
-	if copied == 0 {
-		return text
-	}
-	return out.String() + text[copied:]
+	return matches
 }
 
 func (g *generation) index() {
 	if g.set == nil {
-		g.set = map[string]bool{}
+		g.set, g.starts = map[string]bool{}, map[string]bool{}
 	}
 	for ; g.indexed < len(g.ends); g.indexed++ {
 		start := int32(0)
@@ -95,10 +107,23 @@ func (g *generation) index() {
 			start = g.ends[g.indexed-1]
 		}
 		value := string(g.text[start:g.ends[g.indexed]])
-		g.set[value] = true
-		if !slices.Contains(g.lengths, len(value)) {
-			g.lengths = append(g.lengths, len(value))
-			slices.SortFunc(g.lengths, func(a, b int) int { return b - a })
+		g.addToSet(value)
+		if !strings.Contains(value, "\n") {
+			continue
 		}
+		for line := range strings.Lines(value) { // logs split a text into lines, and stack traces indent them
+			g.addToSet(strings.TrimSpace(line))
+		}
+	}
+}
+
+func (g *generation) addToSet(value string) {
+	if len(value) < DistinctBytesMin {
+		return
+	}
+	g.set[value], g.starts[value[:DistinctBytesMin]] = true, true
+	if !slices.Contains(g.lengths, len(value)) {
+		g.lengths = append(g.lengths, len(value))
+		slices.SortFunc(g.lengths, func(a, b int) int { return b - a })
 	}
 }

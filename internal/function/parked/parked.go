@@ -41,6 +41,9 @@ func Topic(output string) string { return output + ".parked" }
 // QueueID identifies a queue. Key is a hash of a row's key, or empty for the queue of a whole table.
 type QueueID struct{ Table, Key string }
 
+// HashKey returns the QueueID.Key of a change.Row.KeyLabel. It has no secret, so no message may show it.
+func HashKey(label string) string { return fmt.Sprintf("%.12x", sha256.Sum256([]byte(label))) }
+
 // Queue is the status of changes that wait in order.
 type Queue struct {
 	QueueID
@@ -71,6 +74,17 @@ type Queue struct {
 // Matches reports whether a queue has a table and a row. Each may be empty for any.
 func (q *Queue) Matches(table, row string) bool {
 	return (table == "" || table == q.Table) && (row == "" || row == q.Row)
+}
+
+// CountRows returns the number of queues that match a table and a row. Several rows of a Log can have
+// one label: a step may mask their keys alike, and earlier releases have hidden all protected keys alike.
+func CountRows(queues []*Queue, table, row string) (n int) {
+	for _, q := range queues {
+		if q.Matches(table, row) {
+			n++
+		}
+	}
+	return n
 }
 
 // Entry is a message of the topic. It has either Message or Status.

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/function/parked"
@@ -58,7 +59,8 @@ func ChooseParked(p *stored.Pipeline, all ParkedGroups, in api.ParkedAction) (ch
 	case len(chosen) == 0:
 		return nil, noParkedRow(p, all)
 	case in.Action == status.ActionSkip:
-		return chosen, cmp.Or(refuseSkipOfTable(p, chosen), refuseWideSkip(p, chosen, in))
+		return chosen, cmp.Or(refuseSkipOfTable(p, chosen), refuseAmbiguousSkip(p, chosen, in),
+			refuseWideSkip(p, chosen, in))
 	}
 	return chosen, nil
 }
@@ -71,6 +73,20 @@ func refuseSkipOfTable(p *stored.Pipeline, chosen ParkedGroups) error {
 				return fault.New(fault.Conflict, "A step holds the whole table %s, and not one of its rows. %s", g.Table,
 					contracts.Advice(q.Code, p.Spec.Name, g.Table))
 			}
+		}
+	}
+	return nil
+}
+
+// refuseAmbiguousSkip refuses a key that names several rows of a step (I5). A sink's queues with one
+// label are those of one row's messages.
+func refuseAmbiguousSkip(p *stored.Pipeline, chosen ParkedGroups, in api.ParkedAction) error {
+	for _, g := range chosen {
+		if in.Key != "" && len(g.queues) > 1 && g.Holder.Config[config.ParkSecret] != "" {
+			return fault.New(fault.Conflict, "%d parked rows of table %s have the key %s, so the skip would discard "+
+				"them all. Run %s, which renews the labels of protected keys, and list the rows again. "+
+				"To discard all failed changes of the table, leave out --row-key", len(g.queues), g.Table, in.Key,
+				shell.Command("millrace pipeline parked retry", p.Spec.Name, g.Table))
 		}
 	}
 	return nil

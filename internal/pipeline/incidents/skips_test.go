@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/dev/testkit/fixture"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/pipeline/status"
@@ -45,6 +46,26 @@ func TestSkipKeepsTheEventsOfOtherTargets(t *testing.T) {
 		}
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+// Earlier releases have stored one label for all rows with a protected key.
+func TestSkipRefusesAmbiguousKey(t *testing.T) {
+	t.Parallel()
+	const label = "who=(protected)"
+	p := fixture.Healing(t, fixture.EventFile())
+	source := p.End("source")
+	source.Config = map[string]string{config.ParkSecret: "s"}
+	var all ParkedGroups
+	for _, hash := range []string{"1", "2"} {
+		all.Add(source, &parked.Queue{QueueID: parked.QueueID{Table: "public.a", Key: hash}, Row: label})
+	}
+	for in, isRefused := range map[api.ParkedAction]bool{
+		{Action: "skip", Key: label}: true, {Action: "retry", Key: label}: false, {Action: "skip"}: false,
+	} {
+		if _, err := ChooseParked(p, all, in); (err != nil) != isRefused {
+			t.Errorf("%+v: got %v", in, err)
 		}
 	}
 }

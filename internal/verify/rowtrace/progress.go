@@ -167,6 +167,9 @@ func (r *row) readQueues(ctx context.Context, hop stored.Hop, withChanges bool) 
 		w := trace.Wait{IsTable: q.Key == "", Failure: trace.Failure{IsStep: true, IsBusy: q.Busy}}
 		if cmp.Or(q.FailedTable, q.Table) == r.Table {
 			w.Row = q.Row
+			if hop.Role == api.RoleSource && r.hasFailedIn(q, hop.Config[config.ParkSecret]) {
+				w.Row = r.Key
+			}
 		}
 		if q.Cause != "" {
 			w.Cause = describeQueue(hop, q)

@@ -164,6 +164,8 @@ type row struct {
 	tables []connectors.SurveyedTable
 	// key is nil if only the messages name the key's columns.
 	key trace.Key
+	// sourceLabel is the key before the masks. It is empty if the user may not test a guess of it.
+	sourceLabel string
 	// present is the source's row after the steps inside the source, or nil.
 	present *api.NodeMessage
 }
