@@ -84,7 +84,7 @@ func TestRepairNeedsOpenOrder(t *testing.T) {
 // A field that JSON drops would silently be zero on the other side of a link.
 func TestCallsLoseNoFields(t *testing.T) {
 	// sentPipeline carries the states, and only a probe reads the rows.
-	known := []string{"pipeline.Member.State", "pipelinecheck.writes.rows"}
+	known := []string{"stored.Member.State", "pipelinecheck.writes.rows"}
 	seen := map[reflect.Type]bool{}
 	var visit func(reflect.Type)
 	visit = func(typ reflect.Type) {
