@@ -35,22 +35,11 @@ type check struct {
 func (s *Service) StartCheck(ctx context.Context, name string, in api.StartCheck) (*api.Check, error) {
 	all := s.cluster.Pipelines()
 	at := slices.IndexFunc(all, func(p *stored.Pipeline) bool { return p.Spec.Name == name })
-	switch {
-	case at < 0:
+	if at < 0 {
 		return nil, fault.New(fault.NotFound, "Pipeline %s not found", name)
-	case in.RowsPerSecond < 0:
-		return nil, fault.New(fault.Invalid, "The number of rows per second cannot be negative")
-	case !in.Cutover && (in.Prepare || in.Reverse):
-		return nil, fault.New(fault.Invalid, "The fields prepare and reverse need cutover")
-	case in.Cutover && (in.Repair || len(in.Tables) > 0):
-		return nil, fault.New(fault.Invalid, "A cut-over covers all tables, and does not repair them")
-	case in.Cutover && !slices.ContainsFunc(all[at].With(api.RoleTarget), takesCutover):
-		return nil, fault.New(fault.Invalid, "Pipeline %s has no mirror in MySQL, MariaDB or PostgreSQL to cut over to", name)
-	case in.Cutover && slices.ContainsFunc(all[at].With(api.RoleSource), lacksSQL):
-		return nil, fault.New(fault.Invalid, "A cut-over needs SQL sources, but pipeline %s has another source. "+
-			"Stop the writes, and run millrace pipeline verify and millrace pipeline pause", name)
-	case (in.Repair || in.Prepare) && all[at].CutOver:
-		return nil, all[at].RefuseAfterCutover()
+	}
+	if err := validateCheck(all[at], in); err != nil {
+		return nil, err
 	}
 	c := &check{pipeline: name, in: in, out: api.Check{ID: rand.Text(), Tables: []api.TableProof{}}}
 	ctx, c.stop = context.WithTimeout(context.WithoutCancel(ctx), checkTime)
@@ -64,6 +53,27 @@ func (s *Service) StartCheck(ctx context.Context, name string, in api.StartCheck
 		return nil, err
 	}
 	return s.Check(name, id)
+}
+
+// validateCheck returns an error if a pipeline cannot serve a request.
+func validateCheck(p *stored.Pipeline, in api.StartCheck) error {
+	switch name := p.Spec.Name; {
+	case in.RowsPerSecond < 0:
+		return fault.New(fault.Invalid, "The number of rows per second cannot be negative")
+	case !in.Cutover && (in.Prepare || in.Reverse):
+		return fault.New(fault.Invalid, "The fields prepare and reverse need cutover")
+	case in.Cutover && (in.Repair || len(in.Tables) > 0):
+		return fault.New(fault.Invalid, "A cut-over covers all tables, and does not repair them")
+	case in.Cutover && !slices.ContainsFunc(p.With(api.RoleTarget), takesCutover):
+		return fault.New(fault.Invalid,
+			"Pipeline %s has no mirror in MySQL, MariaDB or PostgreSQL to cut over to", name)
+	case in.Cutover && slices.ContainsFunc(p.With(api.RoleSource), lacksSQL):
+		return fault.New(fault.Invalid, "A cut-over needs SQL sources, but pipeline %s has another source. "+
+			"Stop the writes, and run millrace pipeline verify and millrace pipeline pause", name)
+	case (in.Repair || in.Prepare) && p.CutOver:
+		return p.RefuseAfterCutover()
+	}
+	return nil
 }
 
 // addCheck returns the check's ID, or that of a cut-over which already serves the same request.

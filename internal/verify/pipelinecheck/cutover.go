@@ -113,7 +113,7 @@ func (w *stopwatch) lap(step string) {
 	w.last, w.laps = time.Now(), append(w.laps, step, time.Since(w.last).Round(time.Millisecond))
 }
 
-// switchOver pauses the pipeline last, so that it notices writes up to its end.
+// switchOver hands the copies over to the application.
 func (r *checkRun) switchOver(ctx context.Context, pairs []*pair) error {
 	before, since := r.cluster.tables(r.pipeline), time.Now()
 	r.watch.last = since
@@ -131,39 +131,68 @@ func (r *checkRun) switchOver(ctx context.Context, pairs []*pair) error {
 	if r.quiet = true; prepared {
 		prove = r.proveChanges
 	}
-	back, err := prove(ctx, pairs, func(after time.Duration) error {
+	quiet := func(after time.Duration) error {
 		defer r.watch.lap("quiet")
 		if err := backoff.Sleep(ctx, time.Until(since.Add(after))); err != nil {
 			return err
 		}
 		return r.checkQuiet(ctx, pairs, before)
-	})
+	}
+	var back *cutover.Reversal
+	return switchSteps{
+		prove: func() (hasReverse bool, err error) {
+			back, err = prove(ctx, pairs, quiet)
+			return back != nil, err
+		},
+		begin: func() error { return r.beginSwitch(ctx) },
+		completeSchemas: func() error {
+			defer r.watch.lap("schema")
+			err := r.completeSchemas(ctx, r.withoutHelpers(pairs))
+			if prepared { // a repeated cut-over must not take the statements of this one for writes of others
+				err = cmp.Or(err, r.renewPreparation(ctx, pairs))
+			}
+			return err
+		},
+		checkQuiet: func() error {
+			err := r.checkQuiet(ctx, pairs, before)
+			if err == nil {
+				r.watch.lap("still_quiet")
+			}
+			return err
+		},
+		handOver:         func() error { return r.recordCutover(ctx, guard.HandedOver) },
+		checkDifferences: func() error { return r.checkDifferences("The rows are equal, and the pipeline is paused") },
+		pause:            func() error { return r.cluster.Pause(ctx, r.pipeline.Spec.Name) },
+		startReverse: func() error {
+			defer r.watch.lap("reverse")
+			return r.startReverse(ctx, back)
+		},
+	}.run()
+}
+
+// switchSteps has the work of a switch after the targets have caught up.
+type switchSteps struct {
+	// prove changes nothing. hasReverse means that it has planned a pipeline back.
+	prove                                        func() (hasReverse bool, err error)
+	begin, completeSchemas, checkQuiet, handOver func() error
+	checkDifferences, pause, startReverse        func() error
+}
+
+// run pauses the pipeline last, so that it notices writes up to its end.
+func (s switchSteps) run() error {
+	hasReverse, err := s.prove()
 	if err != nil {
 		return fmt.Errorf("the cut-over has changed nothing: %w", err)
 	}
-	if err := r.beginSwitch(ctx); err != nil {
-		return err
+	for _, step := range []func() error{s.begin, s.completeSchemas, s.checkQuiet, s.handOver} {
+		if err := step(); err != nil {
+			return err
+		}
 	}
-	err = r.completeSchemas(ctx, r.withoutHelpers(pairs))
-	if prepared { // a repeated cut-over must not take the statements of this one for writes of others
-		err = cmp.Or(err, r.renewPreparation(ctx, pairs))
+	if open := s.checkDifferences(); !hasReverse || open != nil {
+		return cmp.Or(s.pause(), open)
 	}
-	if r.watch.lap("schema"); err != nil {
-		return err
-	}
-	if err := r.checkQuiet(ctx, pairs, before); err != nil {
-		return err
-	}
-	r.watch.lap("still_quiet")
-	if err := r.recordCutover(ctx, guard.HandedOver); err != nil {
-		return err
-	}
-	open := r.checkDifferences("The rows are equal, and the pipeline is paused")
-	if back == nil || open != nil {
-		return cmp.Or(r.cluster.Pause(ctx, r.pipeline.Spec.Name), open)
-	}
-	defer r.watch.lap("reverse")
-	return r.startReverse(ctx, back)
+	return s.startReverse()
 }
 
 // quietCheck returns an error unless the sources have been without writes, for at least some time.
@@ -311,6 +340,21 @@ func uncommitted(ctx context.Context, pairs []*pair) (tables []string, err error
 	return tables, nil
 }
 
+// addObjects adds a sink's objects to the check's result, and counts those that have failed.
+func (r *checkRun) addObjects(sink string, objects []contract.SchemaObject) (failed int) {
+	for _, o := range objects {
+		shown := api.SchemaObject{Sink: sink, Kind: o.Kind, Name: o.Name, Outcome: "moved", Reason: o.Reason}
+		if o.Failed {
+			shown.Outcome = "failed"
+			failed++
+		} else if o.Reason != "" {
+			shown.Outcome, shown.Waiver = "left", r.waiver(o)
+		}
+		r.out.Objects = append(r.out.Objects, shown)
+	}
+	return failed
+}
+
 func (r *checkRun) completeSchemas(ctx context.Context, pairs []*pair) error {
 	failed := 0
 	pairs = where(pairs, func(p *pair) bool { return p.Table.Definition != nil }) // a sum's table has none
@@ -322,16 +366,7 @@ func (r *checkRun) completeSchemas(ctx context.Context, pairs []*pair) error {
 		copies := copiesOf(group)
 		copies.Live, copies.Original = r.in.Prepare, r.pipeline.Returns
 		objects, err := first.To.Task.(contract.SchemaMover).CompleteSchema(ctx, copies)
-		for _, o := range objects {
-			shown := api.SchemaObject{Sink: first.id.sink, Kind: o.Kind, Name: o.Name, Outcome: "moved", Reason: o.Reason}
-			if o.Failed {
-				shown.Outcome = "failed"
-				failed++
-			} else if o.Reason != "" {
-				shown.Outcome, shown.Waiver = "left", r.waiver(o)
-			}
-			r.out.Objects = append(r.out.Objects, shown)
-		}
+		failed += r.addObjects(first.id.sink, objects)
 		if err != nil {
 			return fmt.Errorf("the cut-over is incomplete; run it again: %w", err)
 		}

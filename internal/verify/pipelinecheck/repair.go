@@ -37,22 +37,28 @@ func (s *session) repair(ctx context.Context, r result, mark guard.Mark) (done c
 // reread has the source write the rows with some keys for a pair's sink, and waits until they have
 // arrived. The first keys, as many as extra, get a delete.
 func (s *session) reread(ctx context.Context, p *pair, keys [][][]byte, extra int, mark guard.Mark) error {
-	for group := range slices.Chunk(keys, requestsAhead*connectors.RepairKeysMax) {
-		for part := range slices.Chunk(group, connectors.RepairKeysMax) {
-			request := connectors.RepairRequest{
-				Table: p.id.table, Columns: p.Key(), Keys: part, Deletes: min(extra, len(part)), For: p.id.sink,
-				Mark: mark.String(),
-			}
+	for group := range slices.Chunk(splitRepair(keys, extra), requestsAhead) {
+		for _, request := range group {
+			request.Table, request.Columns, request.For, request.Mark = p.id.table, p.Key(), p.id.sink, mark.String()
 			if err := s.signal(ctx, p.id.source, connectors.RepairSignal, request); err != nil {
 				return err
 			}
-			extra -= request.Deletes
 		}
 		if err := s.wait(ctx, []*pair{p}); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// splitRepair distributes keys over requests. The first keys, as many as extra, get a delete.
+func splitRepair(keys [][][]byte, extra int) (requests []connectors.RepairRequest) {
+	for part := range slices.Chunk(keys, connectors.RepairKeysMax) {
+		deletes := min(extra, len(part))
+		requests = append(requests, connectors.RepairRequest{Keys: part, Deletes: deletes})
+		extra -= deletes
+	}
+	return requests
 }
 
 // signal sends a signal to a source. The cluster refuses it after a cut-over.
