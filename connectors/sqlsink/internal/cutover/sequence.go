@@ -151,6 +151,21 @@ func (m *sequenceMover) moveSequences(ctx context.Context) error {
 	if err := m.readSequences(ctx); err != nil {
 		return fmt.Errorf("cannot read the source's sequences: %w", err)
 	}
+	for _, p := range m.placeSequences() {
+		m.moveSequence(ctx, p.sequence, p.name)
+	}
+	m.moveLoneSequences(ctx)
+	return nil
+}
+
+// placedSequence is a sequence of the source with its quoted name in the target.
+type placedSequence struct {
+	sequence *sourceSequence
+	name     string
+}
+
+// placeSequences chooses the sequences that stand beside the copies, and gives each its own name.
+func (m *sequenceMover) placeSequences() (placed []placedSequence) {
 	users, neighbours := map[*sourceSequence]*cutoverTable{}, map[string]*cutoverTable{}
 	for _, t := range slices.Backward(m.copies) {
 		neighbours[t.Table.Database] = t
@@ -172,10 +187,9 @@ func (m *sequenceMover) moveSequences(ctx context.Context) error {
 			name = m.Target.identifier(beside.Schema, spareName(beside, s.name, s.schema))
 		}
 		taken[name] = true
-		m.moveSequence(ctx, s, name)
+		placed = append(placed, placedSequence{s, name})
 	}
-	m.moveLoneSequences(ctx)
-	return nil
+	return placed
 }
 
 // moveLoneSequences creates the sequences of the schemas without tables. The application may not
@@ -274,10 +288,23 @@ func (m *sequenceMover) moveCounters(ctx context.Context, t *cutoverTable) error
 // nextAutoIncrement returns the counter of a MySQL table.
 func (m *sequenceMover) nextAutoIncrement(ctx context.Context, t *cutoverTable) (string, error) {
 	declaration, err := m.showCreate(ctx, t)
+	return autoIncrementOf(declaration), err
+}
+
+// autoIncrementOf returns the counter in the result of SHOW CREATE TABLE, which omits the value 1.
+func autoIncrementOf(declaration string) string {
 	if match := autoIncrementSQL.FindStringSubmatch(declaration); match != nil {
-		return match[1], nil
+		return match[1]
 	}
-	return "1", err
+	return "1"
+}
+
+// autoIncrementAfter returns the counter that continues after a result of sequencePosition.
+func autoIncrementAfter(value int64, used bool) int64 {
+	if used {
+		value++
+	}
+	return max(value, 1)
 }
 
 // moveMySQLCounter sets AUTO_INCREMENT, which the server keeps above the largest value. s is nil for a MySQL source.
@@ -290,14 +317,11 @@ func (m *sequenceMover) moveMySQLCounter(ctx context.Context, t *cutoverTable, s
 		}
 		return m.session.exec(ctx, set+next)
 	}
-	next, used, err := m.sequencePosition(ctx, s)
+	value, used, err := m.sequencePosition(ctx, s)
 	if err != nil {
 		return err
 	}
-	if used {
-		next++
-	}
-	return m.session.exec(ctx, set+strconv.FormatInt(max(next, 1), 10))
+	return m.session.exec(ctx, set+strconv.FormatInt(autoIncrementAfter(value, used), 10))
 }
 
 // movePostgresCounter gives a column its sequence, and sets it. s is nil for a MySQL source.
