@@ -57,17 +57,7 @@ func (r *Runner) Relax(ctx context.Context, suspended []string, obstacles bool) 
 // Complete merges all changes. With live, it leaves out the objects that could disturb the sink,
 // and returns them.
 func (r *Runner) Complete(ctx context.Context, live bool) (postponed []Key, err error) {
-	last := []Kind{kindTrigger, kindRowSecurity}
-	if r.ChecksForeignKeys {
-		last = append(last, kindForeignKey)
-	}
-	phases := []func() []step{r.renames, func() []step { return r.drops(earlyDrops) }, r.tableDrops}
-	for _, kind := range creationOrder {
-		if !live || !slices.Contains(last, kind) && kind != kindComment {
-			phases = append(phases, func() []step { return r.changes(kind) })
-		}
-	}
-	phases = append(phases, func() []step { return r.drops(lateDrops) })
+	phases, last := r.completion(live)
 	for round, before := 0, -1; round < roundsMax && before < r.changeCount; round++ {
 		before = r.changeCount
 		r.Outcomes = slices.DeleteFunc(r.Outcomes, func(o Outcome) bool { return o.Err != nil })
@@ -82,6 +72,21 @@ func (r *Runner) Complete(ctx context.Context, live bool) (postponed []Key, err 
 		postponed = append(postponed, p.Key)
 	}
 	return postponed, r.adoptEqual(ctx, creationOrder...)
+}
+
+// completion returns the phases of Complete in their order, and the kinds that live postpones.
+func (r *Runner) completion(live bool) (phases []func() []step, last []Kind) {
+	last = []Kind{kindTrigger, kindRowSecurity}
+	if r.ChecksForeignKeys {
+		last = append(last, kindForeignKey)
+	}
+	phases = []func() []step{r.renames, func() []step { return r.drops(earlyDrops) }, r.tableDrops}
+	for _, kind := range creationOrder {
+		if !live || !slices.Contains(last, kind) && kind != kindComment {
+			phases = append(phases, func() []step { return r.changes(kind) })
+		}
+	}
+	return append(phases, func() []step { return r.drops(lateDrops) }), last
 }
 
 // adoptEqual records the changed parts that both databases have, so that their next change is
