@@ -140,6 +140,9 @@ func reverseSpec(p *stored.Pipeline, copies planning.Copies) (back api.PipelineS
 	}
 	from, fromKeys, errFrom := otherEnd(p, copies.Target, p.Spec.Targets[at].URL, p.Spec.Targets[at].Config)
 	to, toKeys, errTo := otherEnd(p, source.Name, source.URL, p.Spec.Sources[0].Config)
+	if err := cmp.Or(errFrom, errTo); err != nil {
+		return back, err
+	}
 	name, returned := strings.CutSuffix(p.Spec.Name, reverseSuffix)
 	if !returned || !p.Returns {
 		name = p.Spec.Name + reverseSuffix
@@ -164,7 +167,7 @@ func reverseSpec(p *stored.Pipeline, copies planning.Copies) (back api.PipelineS
 			back.Tables = nil
 		}
 	}
-	return back, cmp.Or(errFrom, errTo)
+	return back, nil
 }
 
 // coverAllSchemas reports whether each schema of the target has copies from the schema of its name.
