@@ -352,8 +352,7 @@ func (c *Comparison) match(ctx context.Context) error {
 		case !canCompare(a, b), a.derived && c.pair(a, new(*b)).scale >= 0: // databases round in different ways
 			c.report.addGap(a.Name, fmt.Sprintf("column %s cannot be compared as %s", a.Name, b.Type))
 		default:
-			p := c.withinMySQLRange(a, b, withValidText(a, b, c.pair(a, b).withRounding(a, b)))
-			c.add(a, b, c.o.Format.inValue(a, p))
+			c.add(a, b, c.pairValues(a, b))
 		}
 	}
 	for _, b := range all[1] {
@@ -362,6 +361,12 @@ func (c *Comparison) match(ctx context.Context) error {
 		}
 	}
 	return c.readExpiry(ctx)
+}
+
+// pairValues is pair for columns outside the key, whose values a format or sink may replace.
+func (c *Comparison) pairValues(a, b *column) pair {
+	p := c.withinMySQLRange(a, b, withValidText(a, b, c.pair(a, b).withRounding(a, b)))
+	return c.o.Format.inValue(a, p)
 }
 
 // chooseKey returns the columns that tell rows apart. Without any, whole rows are compared.

@@ -98,3 +98,57 @@ func TestRowsThatDifferOnPurpose(t *testing.T) {
 		}
 	}
 }
+
+func TestEachTableGetsTheCopyThatItsSinkNames(t *testing.T) {
+	tables := append(slices.Clone(orders), connectors.SurveyedTable{
+		Topic: "eu.archive.orders", Table: &record.Table{Database: "archive", Name: "orders"},
+	})
+	to := databaseEnd()
+	to.Plugin = &connectors.Plugin{}
+	to.Tables.Target = func(t *record.Table, topic string) (schema, table string) {
+		if topic == "eu.archive.orders" {
+			return "old", "past_" + t.Name
+		}
+		return "", t.Name
+	}
+	pairs, err := Pairs(t.Context(), databaseEnd(), to, tables)
+	var got []string
+	for _, p := range pairs {
+		got = append(got, p.Source.Schema+"."+p.Source.Table+" "+p.Copy.Schema+"."+p.Copy.Table)
+	}
+	if want := []string{"shop.orders public.orders", "archive.orders old.past_orders"}; !slices.Equal(got, want) {
+		t.Errorf("got %q and %v, want %q", got, err, want)
+	}
+}
+
+// The keys that another shard keeps must not hide the differences of this one.
+func TestTableBesideACopyHasOnlyItsShard(t *testing.T) {
+	for _, shard := range []string{"", "origin"} {
+		from, to := databaseEnd(), databaseEnd()
+		from.Plugin = &connectors.Plugin{}
+		to.Copies = contract.SharedLayout(map[string]string{"shard.column": shard, "table.shape": "history"})
+		p := pairOf(t, from, to)
+		p.UseCopy("old.all")
+		kept, columns := p.Beside("kept"), ""
+		for _, f := range kept.Filters {
+			columns += f.Column
+		}
+		if kept.Schema != "old" || kept.Table != "kept" || columns != shard {
+			t.Errorf("shard column %q: got %s with the filters %+v", shard, kept, kept.Filters)
+		}
+	}
+}
+
+func TestCopyOfASingleConnectorMustHaveTheKey(t *testing.T) {
+	for stream, checksKey := range map[string]bool{"": true, "stream": false} {
+		p := pairOf(t, databaseEnd(), databaseEnd())
+		p.From.resolved[connectors.StreamTopicKey] = stream
+		if o := p.Options(verify.Options{}); o.CheckKey != checksKey {
+			t.Errorf("stream topic %q: the key is checked: %t", stream, o.CheckKey)
+		}
+		own := []string{"note"}
+		if o := p.Options(verify.Options{Key: own}); !slices.Equal(o.Key, own) || o.CheckKey || o.Multiset {
+			t.Errorf("stream topic %q: a user's key gives %+v", stream, o)
+		}
+	}
+}
