@@ -73,7 +73,7 @@ func foldJSON(text []byte) []byte {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	var v any
-	if d.Decode(&v) != nil {
+	if d.Decode(&v) != nil || len(bytes.TrimSpace(text[d.InputOffset():])) > 0 {
 		return text
 	}
 	out, err := json.Marshal(foldNumbers(v))

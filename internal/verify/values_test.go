@@ -93,6 +93,8 @@ func TestJSONIsEqualByItsMeaning(t *testing.T) {
 		{"pg jsonb", "my json", `123456789012345678901`, `1.2345678901234568e20`, false},
 		{"pg jsonb", "my longtext", `{"a": 1}`, `{"a": 1`, false},
 		{"pg jsonb", "my longtext", `{"a": 1}`, "{\"a\": 1}\n", true},
+		{"pg jsonb", "my longtext", `{"a": 1}`, `{"a": 1}{"b": 2}`, false},
+		{"pg jsonb", "my longtext", `{"a": 1}`, `{"a": 1}}`, false},
 	})
 }
 
