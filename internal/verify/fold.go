@@ -125,7 +125,7 @@ func foldGeometry(b []byte) []byte {
 	return wkb
 }
 
-// foldVector writes a vector as foldList does a list.
+// foldVector writes a vector as foldItems does a list.
 func foldVector(b []byte) []byte {
 	out := []byte("[")
 	for i := 0; i+4 <= len(b); i += 4 {
@@ -138,10 +138,7 @@ func foldVector(b []byte) []byte {
 	return append(out, ']')
 }
 
-// foldList writes an array of PostgreSQL's, or one of JSON, as elements between brackets.
-func foldList(text []byte) []byte { return foldItems(text, foldElement) }
-
-// foldItems is foldList with another fold for the elements.
+// foldItems writes an array of PostgreSQL's, or one of JSON, as folded elements between brackets.
 func foldItems(text []byte, fold func(string) string) []byte {
 	if len(text) > 0 && text[0] == '[' && !bytes.Contains(text, []byte("]={")) {
 		var list []any
@@ -205,10 +202,21 @@ func b2i(b bool) int {
 	return 0
 }
 
-// foldElement writes numbers in one way, and separators so that they are none.
+// foldElement is escapeElement that also writes numbers in one way.
 func foldElement(s string) string {
 	if plain.MatchString(s) && strings.Contains(s, ".") {
 		s = strings.TrimRight(strings.TrimRight(s, "0"), ".")
+	}
+	return escapeElement(s)
+}
+
+// escapeElement writes an element so that it cannot be taken for several, for none or for NULL.
+func escapeElement(s string) string {
+	switch s {
+	case "":
+		return `\EMPTY`
+	case "NULL":
+		return `\NULL`
 	}
 	return strings.NewReplacer(`\`, `\\`, ",", `\,`, "[", `\[`, "]", `\]`).Replace(s)
 }

@@ -122,8 +122,9 @@ func (c *Comparison) pair(a, b *column) pair {
 		}
 	case either(lists...) && !(a.pg == b.pg && a.Type == b.Type):
 		p.kind = asList
+		element := elementFold(a, b)
 		for i, x := range []*column{a, b} {
-			p.fold[i] = foldList
+			p.fold[i] = func(text []byte) []byte { return foldItems(text, element) }
 			if x.is(record.FamilyVector) {
 				p.fold[i] = foldVector
 			}

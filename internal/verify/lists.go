@@ -2,10 +2,22 @@ package verify
 
 import (
 	"math/big"
+	"slices"
 	"strconv"
 
 	"github.com/millrace/millrace/connectors/record"
 )
+
+// elementFold returns the fold for the elements of an array and its copy. Texts such as 1.10 keep
+// their zeros, unless the copy stores them as numbers.
+func elementFold(a, b *column) func(string) string {
+	hasTexts := a.Items != nil && slices.Contains(texts, a.Items.Family)
+	getsNumbers := b.Items != nil && slices.Contains(slices.Concat(whole, decimal, float), b.Items.Family)
+	if hasTexts && !getsNumbers {
+		return escapeElement
+	}
+	return foldElement
+}
 
 // itemFolds returns the folds for an array and its neutral copy, whose items can have another form.
 func itemFolds(a, b *column) [2]func([]byte) []byte {
@@ -25,11 +37,11 @@ func itemFolds(a, b *column) [2]func([]byte) []byte {
 		default:
 		}
 	}
-	lacksNull := b.is(record.FamilyArray) && !b.Nullable
+	lacksNull, element := b.is(record.FamilyArray) && !b.Nullable, elementFold(a, b)
 	fold := func(text []byte) []byte {
 		text = foldItems(text, func(s string) string {
 			if folded := item([]byte(s)); folded != nil {
-				return foldElement(string(folded))
+				return element(string(folded))
 			}
 			return "NULL"
 		})

@@ -107,6 +107,17 @@ func TestArraysAreEqualByTheirItems(t *testing.T) {
 		{"pg numeric[]", "my json", `{1.50}`, `[1.5]`, true},
 		{"pg boolean[]", "my json", `{t,f}`, `[true, false]`, true},
 		{"pg boolean[]", "scan list<boolean>", `{t}`, `[false]`, false},
+		{"pg text[]", "my json", `{"a,b"}`, `["a", "b"]`, false},
+		{"pg text[]", "my json", `{"a,b","NULL",NULL}`, `["a,b", "NULL", null]`, true},
+		{"pg text[]", "my json", `{"",a}`, `["", "a"]`, true},
+		{"pg text[]", "my json", `{"",a}`, `["a"]`, false},
+		{"pg text[]", "my json", `{""}`, `[]`, false},
+		{"pg text[]", "my json", `{"NULL"}`, `[null]`, false},
+		{"pg text[]", "scan list<string>", `{"NULL"}`, `[null]`, false},
+		{"pg text[]", "my json", `{1.10}`, `["1.10"]`, true},
+		{"pg text[]", "pg numeric(9,3)[]", `{1.10}`, `{1.100}`, true},
+		{"pg text[]", "my json", `{1.10}`, `["1.1"]`, false},
+		{"pg text[]", "scan list<string>", `{1.10}`, `["1.1"]`, false},
 	})
 }
 
