@@ -12,8 +12,8 @@ import (
 )
 
 // Audit returns how a connector's topics compare with its ledger, as far as the worker that holds its planning half has got.
-func (h *Herder) Audit(name string) (*api.Audit, error) {
-	c, err := h.cluster.connector(name)
+func (sr *StatusReader) Audit(name string) (*api.Audit, error) {
+	c, err := sr.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
@@ -22,7 +22,7 @@ func (h *Herder) Audit(name string) (*api.Audit, error) {
 		v, _ := config.Full(p).Parse(c.Config)
 		out.Ledger = config.KeepsLedger(p, v)
 	}
-	if m := h.cluster.units(c)[state.PlanningHalf].s.GetAudit(); m != nil {
+	if m := sr.cluster.units(c)[state.PlanningHalf].s.GetAudit(); m != nil {
 		out.AtUnixMS, out.Batches, out.Records, out.Missing, out.Extra, out.Changed = m.AtUnixMs, m.Batches, m.Records, m.Missing, m.Extra, m.Changed
 		out.Expired, out.Uncovered, out.Pending, out.Skipped, out.Error = m.Expired, m.Uncovered, m.Pending, m.Skipped, m.Error
 		for _, v := range m.Verified {

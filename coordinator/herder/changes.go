@@ -226,8 +226,8 @@ func (h *Herder) putBack(
 	if p, err := requested(wanted); err != nil {
 		u.Problems = append(u.Problems, err.Error())
 	} else {
-		problems, _ := h.inspect(ctx, p, pluginRequest{Config: wanted})
-		for _, x := range append(problems, h.noFunction(p, wanted)...) {
+		problems, _ := h.ConfigValidator.inspect(ctx, p, pluginRequest{Config: wanted})
+		for _, x := range append(problems, h.ConfigValidator.noFunction(p, wanted)...) {
 			u.Problems = append(u.Problems, x.Message)
 		}
 	}

@@ -14,13 +14,13 @@ import (
 
 // emptyTables returns a problem for each sink that copies tables of a source, and never hears of the empty ones. A
 // source that sets table.events.enabled, to either value, has none.
-func (h *Herder) emptyTables(source *state.Connector, task unit) (problems []health.Problem) {
+func (sr *StatusReader) emptyTables(source *state.Connector, task unit) (problems []health.Problem) {
 	empty := task.s.GetProgress().GetDetail()["snapshot_empty_topics"]
 	if empty == "" || source.Config[connectors.TableEventsKey] != "" {
 		return nil
 	}
 	var all []*state.Connector
-	h.c.View(func(s *state.State) { all = s.Connectors() })
+	sr.cluster.View(func(s *state.State) { all = s.Connectors() })
 	for _, sink := range all {
 		plugin, ok := connectors.Lookup(sink.Config["connector.class"])
 		if !ok || plugin.Kind != connectors.KindSink || plugin.Tables == nil {

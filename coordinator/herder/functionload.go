@@ -27,14 +27,14 @@ func (cv clusterView) functionScale(name string) (scale map[string]string) {
 }
 
 // taskLoad returns the load of a task's function or HTTP target, or nil.
-func (h *Herder) taskLoad(c *state.Connector, u unit) *api.FunctionLoad {
+func (sr *StatusReader) taskLoad(c *state.Connector, u unit) *api.FunctionLoad {
 	load := workload.Of(u.s.GetProgress().GetFunctionLoad(), u.worker)
 	if load == nil || u.state == "UNASSIGNED" {
 		return nil
 	}
 	load.SuspendedTables = workload.SuspendedTables(u.s.GetProgress())
 	keys, _ := workload.FunctionKeys(c.Config)
-	settings := workload.Settings{Own: keys, Scale: h.cluster.functionScale(keys[state.FunctionKey])}
+	settings := workload.Settings{Own: keys, Scale: sr.cluster.functionScale(keys[state.FunctionKey])}
 	load.Cause, load.Fix = workload.Explain(*load, settings)
 	return load
 }
@@ -43,7 +43,7 @@ func (h *Herder) taskLoad(c *state.Connector, u unit) *api.FunctionLoad {
 func (h *Herder) addWork(f *api.Function) {
 	var tasks []api.TaskProgress
 	for _, name := range f.Connectors {
-		if p, err := h.Progress(name); err == nil {
+		if p, err := h.StatusReader.Progress(name); err == nil {
 			tasks = append(tasks, p.Tasks...)
 		}
 	}

@@ -41,13 +41,13 @@ const (
 var functionName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$`)
 
 // noFunction reports that a config names a function that is not there.
-func (h *Herder) noFunction(p *connectors.Plugin, given map[string]string) []configdef.Problem {
+func (va *ConfigValidator) noFunction(p *connectors.Plugin, given map[string]string) []configdef.Problem {
 	name, key := state.FunctionOf(given)
 	if name == "" || key == state.FunctionKey && p.Kind != connectors.KindTransform {
-		return h.noProgram(given)
+		return va.noProgram(given)
 	}
 	var names []string
-	h.c.View(func(s *state.State) {
+	va.cluster.View(func(s *state.State) {
 		for _, f := range s.Functions() {
 			names = append(names, f.Name)
 		}

@@ -11,12 +11,12 @@ import (
 )
 
 // Problems returns the problems of a connector, or of all connectors if name is empty.
-func (h *Herder) Problems(name string) (*health.Report, error) {
+func (sr *StatusReader) Problems(name string) (*health.Report, error) {
 	var all []*state.Connector
 	if name == "" {
-		h.c.View(func(s *state.State) { all = s.Connectors() })
+		sr.cluster.View(func(s *state.State) { all = s.Connectors() })
 	} else {
-		c, err := h.cluster.connector(name)
+		c, err := sr.cluster.connector(name)
 		if err != nil {
 			return nil, err
 		}
@@ -24,27 +24,27 @@ func (h *Herder) Problems(name string) (*health.Report, error) {
 	}
 	out := &health.Report{Problems: []health.Problem{}}
 	for _, c := range all {
-		out.Problems = append(out.Problems, h.judge(c, h.cluster.units(c))...)
+		out.Problems = append(out.Problems, sr.judge(c, sr.cluster.units(c))...)
 	}
 	return out, nil
 }
 
-func (h *Herder) judge(c *state.Connector, units map[int32]unit) []health.Problem {
+func (sr *StatusReader) judge(c *state.Connector, units map[int32]unit) []health.Problem {
 	in := health.Connector{
 		Name: c.Name, Stopped: c.Target == commandv1.TargetState_TARGET_STATE_STOPPED, Tolerates: tolerates(c),
-		Pipeline: h.cluster.pipelineOf(c.Name),
+		Pipeline: sr.cluster.pipelineOf(c.Name),
 	}
 	for task := state.PlanningHalf; int(task) < len(c.TaskConfigs); task++ {
 		u := units[task]
 		in.Units = append(in.Units, health.Unit{Task: task, State: u.state, Status: u.s})
 		if u.state == "UNASSIGNED" && in.Unplaceable == "" {
-			in.Unplaceable = h.cluster.nowhere(c)
+			in.Unplaceable = sr.cluster.nowhere(c)
 		}
 	}
-	if p := h.ComparisonRunner.Prover(); p != nil {
+	if p := sr.prover(); p != nil {
 		in.Findings = p.Findings(c.Name)
 	}
-	return append(health.Judge(in), h.emptyTables(c, units[0])...)
+	return append(health.Judge(in), sr.emptyTables(c, units[0])...)
 }
 
 func tolerates(c *state.Connector) bool {

@@ -26,6 +26,7 @@ import (
 	"github.com/millrace/millrace/internal/format/smt"
 	"github.com/millrace/millrace/internal/function/workload"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/node/workerplugins"
 	"github.com/millrace/millrace/internal/pipeline"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
@@ -65,6 +66,9 @@ type Herder struct {
 	OutsideUsage OutsideUsage
 
 	*ComparisonRunner
+	*ConfigValidator
+	*SourcePreviewer
+	*StatusReader
 
 	c        Cluster
 	cluster  clusterView
@@ -74,15 +78,12 @@ type Herder struct {
 	claims   *claims
 
 	// reads has room for requests that read topics.
-	reads chan struct{}
-	// previews has room for those who look into sources.
-	previews        chan struct{}
+	reads           chan struct{}
 	history         history
 	functionHistory functionHistory
 	links           links
 	audited         audited
 	letters         letters
-	known           knownPlugins
 
 	pipelines    *pipeline.Service
 	fingerprints *fingerprints
@@ -91,12 +92,10 @@ type Herder struct {
 // New makes a herder.
 func New(c Cluster, k Kafka) *Herder {
 	h := &Herder{
-		c:        c,
-		claims:   &claims{},
-		reads:    make(chan struct{}, readersMost),
-		previews: make(chan struct{}, previewsMost),
-		letters:  letters{queues: map[string]*counted{}},
-		known:    knownPlugins{names: map[string]bool{}},
+		c:       c,
+		claims:  &claims{},
+		reads:   make(chan struct{}, readersMost),
+		letters: letters{queues: map[string]*counted{}},
 	}
 	h.cluster = clusterView{c}
 	h.kafka = &kafkaAccess{Kafka: k, cluster: h.cluster}
@@ -105,6 +104,11 @@ func New(c Cluster, k Kafka) *Herder {
 
 	h.ComparisonRunner = &ComparisonRunner{
 		cluster: h.cluster, kafka: h.kafka, optional: h.optional, comparer: &h.Comparer,
+	}
+	h.ConfigValidator = newConfigValidator(c)
+	h.SourcePreviewer = &SourcePreviewer{previews: make(chan struct{}, previewsMost)}
+	h.StatusReader = &StatusReader{
+		cluster: h.cluster, notices: h.notices, announced: h.ConfigValidator.announced, prover: h.ComparisonRunner.Prover,
 	}
 	h.fingerprints = &fingerprints{cluster: h.cluster, kafka: h.kafka, results: h.ComparisonRunner.Results()}
 	h.pipelines = pipeline.NewService(pipelineCluster{h})
@@ -146,18 +150,32 @@ func javaMap(m map[string]string) string {
 	return "{" + strings.Join(parts, ", ") + "}"
 }
 
+// ConfigValidator checks the configs of connectors. It asks a worker if this node lacks a plugin.
+type ConfigValidator struct {
+	cluster clusterView
+	// workers is nil if the cluster's workers announce no plugins.
+	workers pluginCluster
+
+	known knownPlugins
+}
+
+func newConfigValidator(c clusterReader) *ConfigValidator {
+	workers, _ := c.(pluginCluster)
+	return &ConfigValidator{cluster: clusterView{c}, workers: workers, known: knownPlugins{names: map[string]bool{}}}
+}
+
 // check validates a config whole; nothing is changed when it fails (I7).
-func (h *Herder) check(ctx context.Context, given map[string]string) error {
-	if err := refuseMember(h.c, given[config.Name]); err != nil {
+func (va *ConfigValidator) check(ctx context.Context, given map[string]string) error {
+	if err := refuseMember(va.cluster, given[config.Name]); err != nil {
 		return err
 	}
-	learnErr := h.learnPlugins(ctx) // a worker may just have joined
+	learnErr := va.learnPlugins(ctx) // a worker may just have joined
 	p, err := requested(given)
 	if err != nil {
 		return errors.Join(err, learnErr)
 	}
-	problems, _ := h.inspect(ctx, p, pluginRequest{Config: given})
-	problems = append(problems, h.noFunction(p, given)...)
+	problems, _ := va.inspect(ctx, p, pluginRequest{Config: given})
+	problems = append(problems, va.noFunction(p, given)...)
 	if len(problems) == 0 {
 		return nil
 	}
@@ -290,7 +308,7 @@ func (h *Herder) Create(ctx context.Context, name string, given map[string]strin
 		return nil, err
 	}
 	earlier := h.notices.earlier(ctx, name, given)
-	if err := h.check(ctx, given); err != nil {
+	if err := h.ConfigValidator.check(ctx, given); err != nil {
 		return nil, err
 	}
 	left := <-earlier
@@ -332,7 +350,7 @@ func (h *Herder) Put(ctx context.Context, name string, given map[string]string) 
 	if getErr != nil {
 		earlier = h.notices.earlier(ctx, name, given)
 	}
-	if err := h.check(ctx, given); err != nil {
+	if err := h.ConfigValidator.check(ctx, given); err != nil {
 		return nil, false, err
 	}
 	if err := h.claims.free(ctx, name); err != nil {
@@ -375,7 +393,7 @@ func (h *Herder) Patch(ctx context.Context, name string, changes map[string]*str
 			return nil, err
 		}
 		if _, noted := changes[config.Unfinished]; !noted || len(changes) > 1 { // a move must be able to note what it does while a database is away
-			if err := h.check(ctx, merged); err != nil {
+			if err := h.ConfigValidator.check(ctx, merged); err != nil {
 				return nil, err
 			}
 		}
@@ -506,9 +524,18 @@ func (cv clusterView) units(c *state.Connector) map[int32]unit {
 	return out
 }
 
+// StatusReader derives the status, progress and problems of connectors from their tasks' reports.
+type StatusReader struct {
+	cluster   clusterView
+	notices   *connectorNotices
+	announced func() workerplugins.Announced
+	// prover returns nil if this node has none.
+	prover func() Prover
+}
+
 // Status returns the state of a connector and its tasks.
-func (h *Herder) Status(name string) (*api.ConnectorStatus, error) {
-	c, err := h.cluster.connector(name)
+func (sr *StatusReader) Status(name string) (*api.ConnectorStatus, error) {
+	c, err := sr.cluster.connector(name)
 	if err != nil {
 		return nil, fault.New(fault.NotFound, "No status found for connector %s", name)
 	}
@@ -516,16 +543,16 @@ func (h *Herder) Status(name string) (*api.ConnectorStatus, error) {
 	if p, ok := connectors.Lookup(c.Config[config.ConnectorClass]); ok {
 		version = p.Version
 	}
-	units := h.cluster.units(c)
+	units := sr.cluster.units(c)
 	head := units[state.PlanningHalf]
 	out := &api.ConnectorStatus{
 		Name: name, Type: typeOf(c), Tasks: []api.TaskState{},
 		Connector: api.ConnectorState{State: head.state, WorkerID: head.rest, Version: version, Trace: head.s.GetTrace()},
 	}
 	if head.worker == "" && out.Connector.Trace == "" {
-		out.Connector.Trace = cmp.Or(h.cluster.nowhere(c), h.missingRuntime(c))
+		out.Connector.Trace = cmp.Or(sr.cluster.nowhere(c), sr.missingRuntime(c))
 	}
-	problems := h.judge(c, units)
+	problems := sr.judge(c, units)
 	for i := range c.TaskConfigs {
 		u := units[int32(i)]
 		trace := cmp.Or(u.s.GetTrace(), dataTrace(problems, int32(i)))
@@ -553,26 +580,26 @@ func (cv clusterView) nowhere(c *state.Connector) string {
 }
 
 // Progress returns how far a connector's tasks are.
-func (h *Herder) Progress(name string) (*api.Progress, error) {
-	out, err := h.BriefProgress(name)
+func (sr *StatusReader) Progress(name string) (*api.Progress, error) {
+	out, err := sr.BriefProgress(name)
 	if err == nil {
-		out.Notices = h.notices.noted(name)
+		out.Notices = sr.notices.noted(name)
 	}
 	return out, err
 }
 
 // BriefProgress is Progress without the connector's notices, which take most of its time.
-func (h *Herder) BriefProgress(name string) (*api.Progress, error) {
-	c, err := h.cluster.connector(name)
+func (sr *StatusReader) BriefProgress(name string) (*api.Progress, error) {
+	c, err := sr.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
-	units := h.cluster.units(c)
+	units := sr.cluster.units(c)
 	out := &api.Progress{
 		Name:  name,
 		Type:  typeOf(c),
 		State: units[state.PlanningHalf].state,
-		Tasks: h.taskProgress(c, units),
+		Tasks: sr.taskProgress(c, units),
 	}
 	if p, ok := connectors.Lookup(c.Config[config.ConnectorClass]); ok {
 		out.Type = string(p.Kind)
@@ -580,7 +607,7 @@ func (h *Herder) BriefProgress(name string) (*api.Progress, error) {
 	return out, nil
 }
 
-func (h *Herder) taskProgress(c *state.Connector, units map[int32]unit) []api.TaskProgress {
+func (sr *StatusReader) taskProgress(c *state.Connector, units map[int32]unit) []api.TaskProgress {
 	tasks := []api.TaskProgress{}
 	for i := range c.TaskConfigs {
 		u := units[int32(i)]
@@ -597,7 +624,7 @@ func (h *Herder) taskProgress(c *state.Connector, units map[int32]unit) []api.Ta
 		}
 		if p != nil {
 			lag := workload.LagOf(p, time.Now())
-			t.LagRecords, t.LagMS, t.FunctionLoad = lag.Records, lag.MS, h.taskLoad(c, u)
+			t.LagRecords, t.LagMS, t.FunctionLoad = lag.Records, lag.MS, sr.taskLoad(c, u)
 			if len(lag.Waiting) > 0 {
 				t.WaitingTables, t.OtherTablesLagMS = lag.Waiting, lag.OtherTablesMS
 			}
@@ -644,7 +671,7 @@ func (h *Herder) Expand(withStatus, withInfo bool) map[string]api.Expanded {
 	for _, name := range h.Names() {
 		var e api.Expanded
 		if withStatus {
-			e.Status, _ = h.Status(name)
+			e.Status, _ = h.StatusReader.Status(name)
 		}
 		if withInfo {
 			e.Info, _ = h.Get(name)
@@ -680,7 +707,7 @@ func (h *Herder) storeTarget(ctx context.Context, name string, t commandv1.Targe
 
 // Delete deletes a connector. Its topics, offsets and consumer group stay.
 func (h *Herder) Delete(ctx context.Context, name string) error {
-	if err := refuseMember(h.c, name); err != nil {
+	if err := refuseMember(h.cluster, name); err != nil {
 		return err
 	}
 	if err := h.claims.free(ctx, name); err != nil {
@@ -700,7 +727,7 @@ func (h *Herder) Restart(ctx context.Context, name string, includeTasks, onlyFai
 	if err != nil {
 		return nil, fault.New(fault.NotFound, "Unknown connector: %s", name)
 	}
-	status, err := h.Status(name)
+	status, err := h.StatusReader.Status(name)
 	if err != nil {
 		return nil, err
 	}

@@ -41,7 +41,7 @@ func (h *Herder) Collect(emit obs.Emit) {
 	for _, c := range all {
 		targets[strings.ToLower(strings.TrimPrefix(c.Target.String(), "TARGET_STATE_"))]++
 		units, kinds := h.cluster.units(c), map[string]int{health.Finding: 0}
-		for _, p := range h.judge(c, units) {
+		for _, p := range h.StatusReader.judge(c, units) {
 			kinds[p.Kind]++
 		}
 		for kind, n := range kinds {

@@ -49,7 +49,7 @@ func (h *Herder) Skip(ctx context.Context, name string, in api.SkipRequest) (lis
 	if err != nil {
 		return nil, err
 	}
-	p, err := h.Progress(name)
+	p, err := h.StatusReader.Progress(name)
 	if err != nil {
 		return nil, err
 	}

@@ -125,7 +125,7 @@ func (h *Herder) brief(c *state.Connector, audited bool) api.Brief {
 	if out.State == "UNASSIGNED" && out.Problem == "" {
 		out.Problem = h.cluster.nowhere(c)
 	}
-	out.Problem = cmp.Or(out.Problem, dataProblem(h.judge(c, units)))
+	out.Problem = cmp.Or(out.Problem, dataProblem(h.StatusReader.judge(c, units)))
 	out.RecordsPerSecond = round2(sum.RecordsPerSecond)
 	out.LagRecords, out.LagMS = round2(float64(sum.LagRecords)), round2(float64(sum.LagMS))
 	return out

@@ -44,7 +44,7 @@ const spreadProtocol = 9
 func (h *Herder) Pipelines() *pipeline.Service { return h.pipelines }
 
 // refuseMember returns a conflict if a connector belongs to a pipeline.
-func refuseMember(c Cluster, connector string) (err error) {
+func refuseMember(c clusterReader, connector string) (err error) {
 	c.View(func(s *state.State) {
 		if name := s.PipelineOf(connector); name != "" {
 			err = fault.New(fault.Conflict, "Connector %s belongs to pipeline %s: change the pipeline with millrace "+
@@ -262,8 +262,8 @@ func (c pipelineCluster) check(ctx context.Context, given map[string]string, off
 		return []configdef.Problem{{Message: err.Error()}}
 	}
 	request := pluginRequest{Config: given, Limit: max(p.ValidateTime, memberCheckTime), Offline: offline}
-	problems, _ := c.h.inspect(ctx, p, request)
-	return append(problems, c.h.noFunction(p, given)...)
+	problems, _ := c.h.ConfigValidator.inspect(ctx, p, request)
+	return append(problems, c.h.ConfigValidator.noFunction(p, given)...)
 }
 
 func (c pipelineCluster) Report(name string) stored.Report {
@@ -272,10 +272,10 @@ func (c pipelineCluster) Report(name string) stored.Report {
 		return stored.Report{}
 	}
 	units := c.h.cluster.units(connector)
-	tasks := c.h.taskProgress(connector, units)
+	tasks := c.h.StatusReader.taskProgress(connector, units)
 	outdated := func(t api.TaskProgress) bool { return t.Epoch < connector.Generation }
 	return stored.Report{
-		Tasks: tasks, Problems: c.h.judge(connector, units),
+		Tasks: tasks, Problems: c.h.StatusReader.judge(connector, units),
 		Current: connector.PlannedIndex == connector.ConfigIndex && len(tasks) > 0 &&
 			!slices.ContainsFunc(tasks, outdated),
 	}

@@ -171,18 +171,21 @@ func Form(class string) (*api.ConfigInfos, error) {
 
 // Validate looks at a config without changing anything: every key with its value and all that is wrong with it. nulls are keys that
 // were given no value.
-func (h *Herder) Validate(ctx context.Context, path string, given map[string]string, nulls []string) (*api.ConfigInfos, error) {
-	return h.validate(ctx, path, given, nulls, true)
+func (va *ConfigValidator) Validate(
+	ctx context.Context, path string, given map[string]string, nulls []string,
+) (*api.ConfigInfos, error) {
+	return va.validate(ctx, path, given, nulls, true)
 }
 
 // ValidateOffline is Validate without the connector's own checks, which log in to servers and start
 // programs. A form may call it while the user types.
-func (h *Herder) ValidateOffline(ctx context.Context, path string, given map[string]string, nulls []string,
+func (va *ConfigValidator) ValidateOffline(ctx context.Context, path string, given map[string]string, nulls []string,
 ) (*api.ConfigInfos, error) {
-	return h.validate(ctx, path, given, nulls, false)
+	return va.validate(ctx, path, given, nulls, false)
 }
 
-func (h *Herder) validate(ctx context.Context, path string, given map[string]string, nulls []string, online bool,
+func (va *ConfigValidator) validate(
+	ctx context.Context, path string, given map[string]string, nulls []string, online bool,
 ) (*api.ConfigInfos, error) {
 	class := given[config.ConnectorClass]
 	if class != "" && !sameClass(class, path) {
@@ -197,7 +200,7 @@ func (h *Herder) validate(ctx context.Context, path string, given map[string]str
 		spec = spec.With(smt.SpecOf(given), convert.SpecOf(given))
 	}
 	online = online || p.Kind == connectors.KindTransform && given["transform.mapping"] != "" // a mapping only compiles
-	problems, states := h.inspect(ctx, p, pluginRequest{Config: given, Offline: !online})
+	problems, states := va.inspect(ctx, p, pluginRequest{Config: given, Offline: !online})
 	said := map[string]connectors.KeyState{}
 	var keys []configdef.Key
 	for _, x := range states {
@@ -212,7 +215,7 @@ func (h *Herder) validate(ctx context.Context, path string, given map[string]str
 	for _, k := range nulls {
 		errs[k] = []string{noNull(k)}
 	}
-	for _, x := range append(problems, h.noFunction(p, given)...) {
+	for _, x := range append(problems, va.noFunction(p, given)...) {
 		if !slices.Contains(errs[x.Key], x.Message) {
 			errs[x.Key] = append(errs[x.Key], x.Message)
 			count++

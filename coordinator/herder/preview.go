@@ -25,9 +25,15 @@ const (
 	previewsMost   = 4 // at the same time
 )
 
+// SourcePreviewer reads the first records and the tables of a source that has no connector yet.
+type SourcePreviewer struct {
+	// previews has room for those who look into sources.
+	previews chan struct{}
+}
+
 // Preview returns the first records that a new source would write. Nothing reaches Kafka, and nothing stays in the
 // source.
-func (h *Herder) Preview(ctx context.Context, given map[string]string) (*api.Preview, error) {
+func (sp *SourcePreviewer) Preview(ctx context.Context, given map[string]string) (*api.Preview, error) {
 	p, err := requested(given)
 	if err != nil {
 		return nil, err
@@ -65,7 +71,7 @@ func (h *Herder) Preview(ctx context.Context, given map[string]string) (*api.Pre
 	if smt.Stage(given) != nil {
 		out.Remarks = append(out.Remarks, "The records are shown as they are before the config's function or mapping processes them.")
 	}
-	records, err := inSource(ctx, h, given, func(ctx context.Context) ([]record.Record, error) {
+	records, err := inSource(ctx, sp.previews, given, func(ctx context.Context) ([]record.Record, error) {
 		return p.Preview(ctx, resolved, previewRecords)
 	})
 	if err != nil {
@@ -131,7 +137,7 @@ func jsonOf(b []byte, there bool) json.RawMessage {
 }
 
 // SourceTables lists the tables that a source could capture. The config may still lack all but how to connect.
-func (h *Herder) SourceTables(ctx context.Context, given map[string]string) (*api.SourceTables, error) {
+func (sp *SourcePreviewer) SourceTables(ctx context.Context, given map[string]string) (*api.SourceTables, error) {
 	p, err := requested(given)
 	if err != nil {
 		return nil, err
@@ -143,7 +149,7 @@ func (h *Herder) SourceTables(ctx context.Context, given map[string]string) (*ap
 	if len(problems) > 0 {
 		return nil, fault.New(fault.Invalid, "%v", configdef.AsError(problems))
 	}
-	list, err := inSource(ctx, h, given, func(ctx context.Context) ([]connectors.Listed,
+	list, err := inSource(ctx, sp.previews, given, func(ctx context.Context) ([]connectors.Listed,
 		error,
 	) {
 		return p.ListTables(ctx, resolved)
@@ -160,10 +166,10 @@ func (h *Herder) SourceTables(ctx context.Context, given map[string]string) (*ap
 
 // inSource looks into a source for a moment. What it returns shows no secret.
 func inSource[T any](
-	ctx context.Context, h *Herder, given map[string]string, look func(context.Context) (T, error),
+	ctx context.Context, previews chan struct{}, given map[string]string, look func(context.Context) (T, error),
 ) (out T, err error) {
 	select {
-	case h.previews <- struct{}{}:
+	case previews <- struct{}{}:
 	default:
 		return out, fault.New(fault.Unavailable, "%d previews are already running: try again in a moment", previewsMost)
 	}
@@ -175,7 +181,7 @@ func inSource[T any](
 	}
 	done := make(chan result, 1)
 	go func() { // ends with ctx, or a little later where a driver does not heed it
-		defer func() { <-h.previews }()
+		defer func() { <-previews }()
 		var r result
 		defer func() {
 			if x := recover(); x != nil { // I9: a connector must not take the node along

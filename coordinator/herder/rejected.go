@@ -38,7 +38,7 @@ func (h *Herder) rejection(w wired, hops []*hop, name string, seen map[string]bo
 		}
 	}
 	dropped := func(p health.Problem) bool { return p.Kind == health.Rejected }
-	if queue == "" && slices.ContainsFunc(h.judge(c, h.cluster.units(c)), dropped) {
+	if queue == "" && slices.ContainsFunc(h.StatusReader.judge(c, h.cluster.units(c)), dropped) {
 		return fmt.Sprintf("Connector %s has dropped records without dead letters, so the row may lack the newest change.", name)
 	}
 	for _, topic := range w.inputs(name) {

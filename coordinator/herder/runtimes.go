@@ -32,13 +32,13 @@ func (h *Herder) checkRuntime(settings map[string]string) error {
 }
 
 // missingRuntime says that no worker has a connector's plugins or runtime. It returns "" if one has.
-func (h *Herder) missingRuntime(c *state.Connector) string {
-	if workers := h.announced(); workers.AllLack(workers.Needed(c.Config)...) {
+func (sr *StatusReader) missingRuntime(c *state.Connector) string {
+	if workers := sr.announced(); workers.AllLack(workers.Needed(c.Config)...) {
 		return noWorkerHas(workers.Needed(c.Config)).Error()
 	}
 	var labels map[string]string
-	h.c.View(func(s *state.State) { labels = reconcile.NeededLabels(s, c) })
-	if h.cluster.lacksWorker(labels) {
+	sr.cluster.View(func(s *state.State) { labels = reconcile.NeededLabels(s, c) })
+	if sr.cluster.lacksWorker(labels) {
 		return fmt.Sprintf("no live worker has the function's runtime, %v: start one, or deploy the function again", labels)
 	}
 	return ""
@@ -46,13 +46,13 @@ func (h *Herder) missingRuntime(c *state.Connector) string {
 
 // noProgram reports a function.command whose program is not on the PATH. Only a cluster of one worker can tell that
 // before a task starts.
-func (h *Herder) noProgram(given map[string]string) []configdef.Problem {
+func (va *ConfigValidator) noProgram(given map[string]string) []configdef.Problem {
 	const key = "function.command"
 	words := strings.Fields(given[key])
 	if len(words) == 0 || strings.ContainsAny(words[0], `/\'"$`) {
 		return nil
 	}
-	nodes := h.c.Info().Nodes
+	nodes := va.cluster.Info().Nodes
 	if _, err := exec.LookPath(words[0]); err == nil || len(nodes) != 1 || !nodes[0].Worker {
 		return nil
 	}

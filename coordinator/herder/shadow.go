@@ -129,7 +129,7 @@ func (h *Herder) Run(ctx context.Context, log *slog.Logger) {
 	others.Go(func() { h.keepEvents(ctx, log) })
 	others.Go(func() { h.keepChanges(ctx, log) })
 	others.Go(func() { h.fingerprints.run(ctx) })
-	others.Go(func() { h.followPlugins(ctx, log) })
+	others.Go(func() { h.ConfigValidator.followPlugins(ctx, log) })
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	for {

@@ -58,9 +58,9 @@ type knownPlugins struct {
 	names map[string]bool
 }
 
-func (h *Herder) announced() workerplugins.Announced {
-	if c, ok := h.c.(pluginCluster); ok {
-		return c.WorkerPlugins()
+func (va *ConfigValidator) announced() workerplugins.Announced {
+	if va.workers != nil {
+		return va.workers.WorkerPlugins()
 	}
 	return nil
 }
@@ -70,11 +70,13 @@ func noWorkerHas(names []string) error {
 }
 
 // askWorker sends a request to a worker that has the named plugins.
-func (h *Herder) askWorker(ctx context.Context, names []string, kind string, q pluginRequest) (pluginResponse, error) {
+func (va *ConfigValidator) askWorker(
+	ctx context.Context, names []string, kind string, q pluginRequest,
+) (pluginResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute) // a Java host may have to start
 	defer cancel()
 	var r pluginResponse
-	worker := h.announced().Find(names...)
+	worker := va.announced().Find(names...)
 	if worker == "" {
 		return r, noWorkerHas(names)
 	}
@@ -82,7 +84,7 @@ func (h *Herder) askWorker(ctx context.Context, names []string, kind string, q p
 	if err != nil {
 		return r, err
 	}
-	text, err := h.c.(pluginCluster).AskWorker(ctx, worker, kind, string(data))
+	text, err := va.workers.AskWorker(ctx, worker, kind, string(data))
 	if err != nil {
 		return r, fmt.Errorf("worker %s: %w", worker, err)
 	}
@@ -91,59 +93,62 @@ func (h *Herder) askWorker(ctx context.Context, names []string, kind string, q p
 }
 
 // followPlugins runs learnPlugins until ctx ends.
-func (h *Herder) followPlugins(ctx context.Context, log *slog.Logger) {
+func (va *ConfigValidator) followPlugins(ctx context.Context, log *slog.Logger) {
 	for tick := time.Tick(lookEvery); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick:
 		}
-		if err := h.learnPlugins(ctx); err != nil {
+		if err := va.learnPlugins(ctx); err != nil {
 			log.Warn("cannot read the plugins of a worker", "err", err)
 		}
 	}
 }
 
 // learnPlugins registers stand-ins for the workers' plugins that this node lacks.
-func (h *Herder) learnPlugins(ctx context.Context) (failures error) {
+func (va *ConfigValidator) learnPlugins(ctx context.Context) (failures error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	h.known.mu.Lock()
-	defer h.known.mu.Unlock()
+	va.known.mu.Lock()
+	defer va.known.mu.Unlock()
 	for _, name := range workerplugins.Names() {
-		h.known.names[name] = true
+		va.known.names[name] = true
 	}
-	for _, names := range h.announced() {
-		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return h.known.names[name] })
+	for _, names := range va.announced() {
+		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return va.known.names[name] })
 		for chunk := range slices.Chunk(names, 30) { // a large response would delay the worker's heartbeats
-			r, err := h.askWorker(ctx, chunk, askDescribe, pluginRequest{Names: chunk})
+			r, err := va.askWorker(ctx, chunk, askDescribe, pluginRequest{Names: chunk})
 			for _, name := range chunk {
-				h.known.names[name] = err == nil
+				va.known.names[name] = err == nil
 			}
 			failures = errors.Join(failures, err)
 			for i := range r.Classes {
-				failures = errors.Join(failures, r.Classes[i].Register(h.alterOnWorker))
+				failures = errors.Join(failures, r.Classes[i].Register(va.alterOnWorker))
 			}
 		}
 	}
 	return failures
 }
 
-func (h *Herder) alterOnWorker(ctx context.Context, given map[string]string, offsets []connectors.Offset) error {
-	_, err := h.askWorker(ctx, h.announced().Needed(given), askOffsets, pluginRequest{Config: given, Offsets: offsets})
+func (va *ConfigValidator) alterOnWorker(
+	ctx context.Context, given map[string]string, offsets []connectors.Offset,
+) error {
+	_, err := va.askWorker(ctx, va.announced().Needed(given), askOffsets,
+		pluginRequest{Config: given, Offsets: offsets})
 	return err
 }
 
 // inspect validates a config here, or on a worker if this node lacks one of its plugins.
-func (h *Herder) inspect(ctx context.Context, p *connectors.Plugin, q pluginRequest) (
+func (va *ConfigValidator) inspect(ctx context.Context, p *connectors.Plugin, q pluginRequest) (
 	problems []configdef.Problem, states []connectors.KeyState,
 ) {
-	workers := h.announced()
+	workers := va.announced()
 	names, here := workers.Needed(q.Config), workerplugins.Announced{"": workerplugins.Names()}
 	if here.Has("", names...) && !workers.AllLack(names...) {
 		return q.inspect(ctx, p)
 	}
-	r, err := h.askWorker(ctx, names, askValidate, q)
+	r, err := va.askWorker(ctx, names, askValidate, q)
 	if err != nil {
 		message := fmt.Sprintf("Invalid value %s for configuration %s: %v", names[0], config.ConnectorClass, err)
 		return []configdef.Problem{{Key: config.ConnectorClass, Value: names[0], Message: message}}, nil

@@ -101,7 +101,7 @@ func overview(s *Server, _ *http.Request) (int, any, error) {
 }
 
 func problems(s *Server, r *http.Request) (int, any, error) {
-	report, err := s.opts.Herder.Problems(r.URL.Query().Get("connector"))
+	report, err := s.opts.Herder.StatusReader.Problems(r.URL.Query().Get("connector"))
 	return http.StatusOK, report, err
 }
 
@@ -215,7 +215,7 @@ type watched struct {
 func (w *watched) addTo(change *api.OverviewChange, h *herder.Herder) *api.OverviewChange {
 	progress, revisions := w.progress, w.revisions
 	if w.name != "" {
-		if now, err := h.Progress(w.name); err == nil {
+		if now, err := h.StatusReader.Progress(w.name); err == nil {
 			progress, revisions = now, h.Revisions(w.name)
 			revisions.Logs, _ = w.logs.Load().(string)
 		}

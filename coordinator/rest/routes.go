@@ -52,11 +52,11 @@ func pluginConfig(_ *Server, r *http.Request) (int, any, error) {
 }
 
 func validate(s *Server, r *http.Request) (int, any, error) {
-	return validateWith(s.opts.Herder.Validate, seg(r, 1), r)
+	return validateWith(s.opts.Herder.ConfigValidator.Validate, seg(r, 1), r)
 }
 
 func validateOffline(s *Server, r *http.Request) (int, any, error) {
-	return validateWith(s.opts.Herder.ValidateOffline, seg(r, 3), r)
+	return validateWith(s.opts.Herder.ConfigValidator.ValidateOffline, seg(r, 3), r)
 }
 
 type validator func(_ context.Context, class string, given map[string]string, nulls []string) (*api.ConfigInfos, error)
@@ -160,7 +160,7 @@ func patchConfig(s *Server, r *http.Request) (int, any, error) {
 }
 
 func status(s *Server, r *http.Request) (int, any, error) {
-	st, err := s.opts.Herder.Status(seg(r, 1))
+	st, err := s.opts.Herder.StatusReader.Status(seg(r, 1))
 	return http.StatusOK, st, err
 }
 
@@ -191,7 +191,7 @@ func taskStatus(s *Server, r *http.Request) (int, any, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	st, err := s.opts.Herder.Status(seg(r, 1))
+	st, err := s.opts.Herder.StatusReader.Status(seg(r, 1))
 	if err != nil || n < 0 || int(n) >= len(st.Tasks) {
 		return 0, nil, fault.New(fault.NotFound, "No status found for task %s-%d", seg(r, 1), n)
 	}
@@ -221,7 +221,7 @@ func restart(s *Server, r *http.Request) (int, any, error) {
 }
 
 func progress(s *Server, r *http.Request) (int, any, error) {
-	p, err := s.opts.Herder.Progress(seg(r, 3))
+	p, err := s.opts.Herder.StatusReader.Progress(seg(r, 3))
 	return http.StatusOK, p, err
 }
 
@@ -231,7 +231,7 @@ func events(s *Server, r *http.Request) (int, any, error) {
 }
 
 func audit(s *Server, r *http.Request) (int, any, error) {
-	a, err := s.opts.Herder.Audit(seg(r, 3))
+	a, err := s.opts.Herder.StatusReader.Audit(seg(r, 3))
 	return http.StatusOK, a, err
 }
 

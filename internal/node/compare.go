@@ -107,7 +107,7 @@ func (r *eventRelay) pass(e comparisonEvent) (remote.None, error) {
 func (n *node) serveConnectors(l *remote.Link) {
 	h := n.herder
 	callConnector.Answer(l, h.Get)
-	callProgress.Answer(l, h.Progress)
+	callProgress.Answer(l, h.StatusReader.Progress)
 	callOffsets.Handle(l, h.Offsets)
 	callSignal.Handle(l, func(ctx context.Context, s connectorSignal) (remote.None, error) {
 		return remote.None{}, h.Signal(ctx, s.Name, s.Signal)
