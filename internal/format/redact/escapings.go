@@ -63,7 +63,7 @@ func codeAfter(text, prefix string) rune {
 	return rune(code) //nolint:gosec // it has 16 bits
 }
 
-// readLatinBackslash is readBackslash for the strings of Python and JavaScript, where \xNN is a character.
+// readLatinBackslash is readBackslash for Python and JavaScript, where \xNN is a character.
 func readLatinBackslash(text string) (string, int) {
 	meaning, size := readBackslash(text)
 	if size > 0 && text[1] == 'x' {

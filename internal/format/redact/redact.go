@@ -81,7 +81,7 @@ type view struct {
 	escapes []escape
 }
 
-// escape has the range of one escape sequence in the original text, and that of its meaning in the view.
+// escape has the ranges of an escape sequence in the original text, and of its meaning in the view.
 type escape struct{ from, to, viewFrom, viewTo int }
 
 func decode(text string, read escapeReader) (v view) {

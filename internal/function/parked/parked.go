@@ -41,7 +41,7 @@ func Topic(output string) string { return output + ".parked" }
 // QueueID identifies a queue. Key is a hash of a row's key, or empty for the queue of a whole table.
 type QueueID struct{ Table, Key string }
 
-// HashKey returns the QueueID.Key of a change.Row.KeyLabel. It has no secret, so no message may show it.
+// HashKey returns the QueueID.Key of a change.Row.KeyLabel. It has no secret, so never show it.
 func HashKey(label string) string { return fmt.Sprintf("%.12x", sha256.Sum256([]byte(label))) }
 
 // Queue is the status of changes that wait in order.
@@ -76,8 +76,9 @@ func (q *Queue) Matches(table, row string) bool {
 	return (table == "" || table == q.Table) && (row == "" || row == q.Row)
 }
 
-// CountRows returns the number of queues that match a table and a row. Several rows of a Log can have
-// one label: a step may mask their keys alike, and earlier releases have hidden all protected keys alike.
+// CountRows returns the number of queues that match a table and a row. Several rows of a Log can
+// have one label: a step may mask their keys alike, and earlier releases have hidden all protected
+// keys alike.
 func CountRows(queues []*Queue, table, row string) (n int) {
 	for _, q := range queues {
 		if q.Matches(table, row) {
