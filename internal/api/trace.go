@@ -6,7 +6,7 @@ import (
 	"net/url"
 )
 
-// RowTrace answers GET /millrace/v1/pipelines/{name}/trace. It has no values besides the key.
+// RowTrace answers GET /millrace/v1/pipelines/{name}/trace. It has keys and the texts of errors.
 type RowTrace struct {
 	// Rows has one entry for each source and schema that has the table.
 	Rows []TracedRow `json:"rows"`
@@ -147,10 +147,12 @@ type Delivery struct {
 	AtUnixMS int64  `json:"at_unix_ms"`
 	Table    string `json:"table"`
 	// Key names the row as the receiver gets it, as in id=17. It is empty for a row without a key.
-	Key      string          `json:"key"`
-	Outcome  DeliveryOutcome `json:"outcome" enum:"delivered,omitted,retrying,rejected,skipped"`
-	Attempts int             `json:"attempts"`
-	Answer   string          `json:"answer,omitempty"`
+	Key string `json:"key"`
+	// Transaction is the id of a whole transaction. Key then names it too, and Table is its first table.
+	Transaction string          `json:"transaction,omitempty"`
+	Outcome     DeliveryOutcome `json:"outcome" enum:"delivered,omitted,retrying,rejected,skipped"`
+	Attempts    int             `json:"attempts"`
+	Answer      string          `json:"answer,omitempty"`
 	// Topic and Offset locate the change in Kafka.
 	Topic  string `json:"topic"`
 	Offset int64  `json:"offset"`
@@ -173,8 +175,8 @@ type TargetDeliveries struct {
 	Notes []string `json:"notes,omitempty"`
 }
 
-// TraceRow follows a row to all targets. key is the key's value, or COLUMN=VALUE pairs with commas
-// between them. An empty source means all sources.
+// TraceRow follows a row to all targets. key is the key's value, or a label as in
+// Delivery.Key. An empty source means all sources.
 func (c *Client) TraceRow(ctx context.Context, pipeline, source, table, key string) (out *RowTrace, err error) {
 	query := url.Values{"table": {table}, "key": {key}}
 	if source != "" {

@@ -17,7 +17,8 @@ func pipelineTraceCommand(c *client) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "trace PIPELINE TABLE KEY", Short: "Show what has become of a row's changes in each target",
 		Long: "Show a row's recent changes, and whether each target has got them, has filtered or rejected them, or " +
-			"why they wait. KEY is the value of the table's key. Write a composite key as order_id=17,line=2.",
+			"why they wait. KEY is the value of the table's key. Write a composite key as Millrace prints it, " +
+			`such as "line=2, order_id=17". A comma in a value is \, and a backslash is \\.`,
 		Args: cobra.ExactArgs(3),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			trace, err := c.api().TraceRow(cmd.Context(), args[0], source, args[1], args[2])

@@ -31,15 +31,20 @@ func (l *deliveryLister) list(d *runner.Deps, in []kafka.Fetched, out []Outcome)
 		entry := api.Delivery{
 			Table: tableOf(m), Outcome: api.DeliveryAccepted, Attempts: 1, Topic: m.Topic, Offset: m.Offset,
 		}
-		if o.Action != Fail {
+		if o.Action == Fail {
+			entry.Key, entry.Outcome, entry.Answer = o.Key, api.DeliveryRejected, o.Reason
+			if o.Retriable {
+				entry.Outcome = api.DeliveryRetrying
+			} else if d.Settings.Dead.TolerateAll {
+				entry.Outcome = api.DeliverySkipped
+			}
+		}
+		if t := TransactionIn(m); t != nil {
+			entry.Table, entry.Transaction = tableOf(&t.Changes[0]), tableevent.TransactionOf(t.Changes[0].Headers)
+			entry.Key = "transaction " + entry.Transaction
+		} else if o.Action != Fail {
 			l.listRows(d, m, entry, hasFailed)
 			continue
-		}
-		entry.Key, entry.Outcome, entry.Answer = o.Key, api.DeliveryRejected, o.Reason
-		if o.Retriable {
-			entry.Outcome = api.DeliveryRetrying
-		} else if d.Settings.Dead.TolerateAll {
-			entry.Outcome = api.DeliverySkipped
 		}
 		d.Progress.NoteDelivery(entry)
 	}

@@ -69,6 +69,8 @@ type Queue struct {
 	FailedTable string `json:",omitempty"`
 	// OldestMS is the time of the first change. Earlier releases have stored only SinceMS.
 	OldestMS int64 `json:",omitempty"`
+	// Tables are those of a transaction in the TransactionsNote.
+	Tables []string `json:",omitempty"`
 }
 
 // Matches reports whether a queue has a table and a row. Each may be empty for any.

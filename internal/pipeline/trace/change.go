@@ -56,11 +56,18 @@ func (a attempt) delivery() (found *api.Delivery) {
 	weight := func(d *api.Delivery) int { return cmp.Or(slices.Index(rank, d.Outcome)+1, len(rank)+1) }
 	for i := range a.Deliveries {
 		d := &a.Deliveries[i]
-		if d.Offset == a.Offset && d.Key == a.Key && (found == nil || weight(d) >= weight(found)) {
+		isOwn := d.Offset == a.Offset && d.Key == a.Key || a.isPartOf(d.Transaction)
+		if isOwn && (found == nil || weight(d) >= weight(found)) {
 			found = d
 		}
 	}
 	return found
+}
+
+// isPartOf reports whether a function gets the change with a transaction.
+func (a attempt) isPartOf(transaction string) bool {
+	_, isFiltered := a.filter()
+	return transaction != "" && transaction == a.Transaction && !isFiltered
 }
 
 func judgeDelivery(d *api.Delivery) (_ api.Verdict, isFinal bool) {
@@ -175,9 +182,30 @@ func (a attempt) obstacle() (_ api.Verdict, waits bool) {
 		return verdict(api.VerdictWaiting, api.CausePause, "%s is paused", a.Stage.Name), true
 	case a.Trouble != "":
 		return verdict(api.VerdictWaiting, api.CauseOutage, "%s", a.Trouble), true
+	case len(a.Transactions) > 0:
+		return a.judgeAmongTransactions(), true
 	}
 	return verdict(api.VerdictWaiting, api.CauseBacklog, "%s has a backlog; records up to this change: %d",
 		a.Stage.Name, a.Offset+1-a.Passed), true
+}
+
+// judgeAmongTransactions judges a change behind the offset, which stays before the first failed
+// transaction. Transactions of other rows may have passed that one.
+func (a attempt) judgeAmongTransactions() api.Verdict {
+	for _, t := range a.Transactions {
+		if a.isPartOf(t.ID) && t.IsBusy {
+			return verdict(api.VerdictWaiting, api.CauseHeldTable, "its transaction waits for a retry: %s", t.Cause)
+		} else if a.isPartOf(t.ID) {
+			return verdict(api.VerdictRejected, api.CauseTarget, "%s", t.Cause)
+		}
+	}
+	for _, t := range a.Transactions {
+		if t.HoldsTable && t.TimeMS <= a.TimeMS {
+			return verdict(api.VerdictWaiting, api.CauseHeldTable, "it is behind another transaction: %s", t.Cause)
+		}
+	}
+	return unknown("the recent deliveries lack its transaction, which waits if it shares a row with another: %s",
+		a.Transactions[0].Cause)
 }
 
 func (a attempt) isAt(p Place) bool {

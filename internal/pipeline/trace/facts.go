@@ -47,8 +47,20 @@ type Stage struct {
 	Hold *Hold
 	// Waits are the parked keys and the queues of steps that may have the row.
 	Waits []Wait
+	// Transactions are those that keep a function of whole transactions from going on.
+	Transactions []FailedTransaction
 	// Deliveries are those of the stage's topic.
 	Deliveries []api.Delivery
+}
+
+// FailedTransaction is a transaction on which a function has failed, or that it cannot get.
+type FailedTransaction struct {
+	ID, Cause string
+	TimeMS    int64
+	// IsBusy is true if the function has asked for a retry.
+	IsBusy bool
+	// HoldsTable is true if all later changes of the row's table wait for it.
+	HoldsTable bool
 }
 
 // Failure is the reason why changes wait.
@@ -95,6 +107,8 @@ type Sighting struct {
 	// Origin is as the stage sees it.
 	Origin string
 	TimeMS int64
+	// Transaction is the id of the source's transaction, or empty.
+	Transaction string
 	// IsForOthers is true for a row of another target's reload.
 	IsForOthers bool
 	// Steps is the result of the stage's steps.

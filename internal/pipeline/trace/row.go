@@ -14,7 +14,20 @@ func JudgeRow(s Source, t Target, changes []api.Verdict) api.Verdict {
 	if v.State == api.VerdictDelivered && t.Problem != "" {
 		v.Reason = "but the copy has a problem: " + t.Problem
 	}
+	if skip, found := lastSkip(changes); found && v.State == api.VerdictFiltered {
+		v.Reason += "; an earlier change was skipped: " + skip.Reason
+	}
 	return v
+}
+
+// lastSkip returns the newest skipped change, unless a delivered one follows it.
+func lastSkip(changes []api.Verdict) (_ api.Verdict, found bool) {
+	for _, v := range slices.Backward(changes) {
+		if v.State == api.VerdictSkipped || v.State == api.VerdictDelivered {
+			return v, v.State == api.VerdictSkipped
+		}
+	}
+	return api.Verdict{}, false
 }
 
 func judgeRow(s Source, t Target, changes []api.Verdict) api.Verdict {

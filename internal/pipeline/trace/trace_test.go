@@ -1,9 +1,11 @@
 package trace
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/format/change"
 )
 
 func describe(v api.Verdict) string { return string(v.State) + "/" + string(v.Cause) }
@@ -128,17 +130,83 @@ func TestParseKey(t *testing.T) {
 	}{
 		{"17", one, "id=17"},
 		{"id=17", one, "id=17"},
-		{"a=b,c", one, "id=a=b,c"},
+		{"a=b,c", one, `id=a=b\,c`},
+		{`a\b`, one, `id=a\\b`},
+		{`b=say "hi",a=\N`, two, `a=\N, b=say "hi"`},
+		{"1,2,3", two, ""},
 		{"1,2", two, "a=2, b=1"},
 		{"a=1, b=2", two, "a=1, b=2"},
-		{`"x,y",2`, two, "a=2, b=x,y"},
+		{`x\,y,2`, two, `a=2, b=x\,y`},
 		{"1", two, ""},
 		{"a=1,2", two, ""},
 		{"a=1,a=2", two, ""},
-		{`"1,2`, two, ""},
+		{`1\,2`, two, ""},
 	} {
 		if key, err := ParseKey(c.text, c.columns); key.String() != c.want || (err != nil) != (c.want == "") {
 			t.Errorf("%s: got %v, %v", c.text, key, err)
 		}
+	}
+}
+
+func FuzzKeyRoundTrip(f *testing.F) {
+	f.Add("region", "Zürich", "sku", "a,b")
+	f.Add("region", "O'Brien", "sku", `say "hi"`)
+	f.Add("a=b", ` \N`, "a", "\x00, a=\\")
+	f.Add("a, b", "", " a", `\N`)
+	f.Fuzz(func(t *testing.T, name1, value1, name2, value2 string) {
+		row := change.Row{
+			{Name: name1, Type: change.Text, Value: []byte(value1)}, {Name: name2, Type: change.Text, Value: []byte(value2)},
+		}
+		for _, columns := range [][]string{{name1}, {name1, name2}} {
+			label := row.KeyLabel(columns)
+			key, err := ParseKey(label, columns)
+			if err != nil || key.String() != label {
+				t.Fatalf("%q becomes %q, %v", label, key, err)
+			}
+			if name1 == name2 {
+				return
+			}
+			for i, name := range columns {
+				if key.Value(name) != string(row[i].Value) {
+					t.Fatalf("in %q, %q is %q", label, name, key.Value(name))
+				}
+			}
+		}
+	})
+}
+
+func TestChangeInTransaction(t *testing.T) {
+	failed := []FailedTransaction{{ID: "7", TimeMS: 100, HoldsTable: true}}
+	busy, elsewhere := []FailedTransaction{{ID: "7", IsBusy: true}}, []FailedTransaction{{ID: "7"}}
+	listed := []api.Delivery{{Offset: 8, Transaction: "8", Outcome: api.DeliveryAccepted}}
+	for name, c := range map[string]struct {
+		stage       Stage
+		transaction string
+		steps       StepResult
+		want        string
+	}{
+		"in the failed one":  {Stage{Transactions: failed}, "7", Passes, "rejected/target"},
+		"left out of it":     {Stage{Transactions: failed}, "7", Drops, "filtered/step"},
+		"busy":               {Stage{Transactions: busy}, "7", Passes, "waiting/held-table"},
+		"behind it":          {Stage{Transactions: failed}, "8", Passes, "waiting/held-table"},
+		"before it":          {Stage{Transactions: failed, Passed: 11}, "6", Passes, "delivered/"},
+		"may have passed it": {Stage{Transactions: elsewhere}, "8", Passes, "unknown/"},
+		"has passed it":      {Stage{Transactions: elsewhere, Deliveries: listed}, "8", Passes, "delivered/"},
+		"left out of a call": {Stage{Deliveries: listed}, "8", Drops, "filtered/step"},
+	} {
+		seen := Sighting{Place: Place{Offset: 10}, TimeMS: 100, Transaction: c.transaction, Steps: Passage{Result: c.steps}}
+		if v := JudgeChange(Target{Stages: []Stage{c.stage}}, []Sighting{seen}); describe(v) != c.want {
+			t.Errorf("%s: got %+v, want %s", name, v, c.want)
+		}
+	}
+}
+
+func TestFilteredRowNamesEarlierSkip(t *testing.T) {
+	skipped, filtered := api.Verdict{State: api.VerdictSkipped, Reason: "422"}, api.Verdict{State: api.VerdictFiltered}
+	if v := JudgeRow(Source{}, Target{}, []api.Verdict{skipped, filtered}); !strings.Contains(v.Reason, "skipped: 422") {
+		t.Errorf("got %+v", v)
+	}
+	if v := JudgeRow(Source{}, Target{}, []api.Verdict{skipped, {State: api.VerdictDelivered}, filtered}); v.Reason != "" {
+		t.Errorf("after a delivery, got %+v", v)
 	}
 }

@@ -86,7 +86,7 @@ func (rd *reader) readStage(ctx context.Context, hop stored.Hop, topic string) (
 	}
 	s.Joined = rd.route.Feed.Joined[topic]
 	for _, d := range r.order.Deliveries[hop.Name] {
-		if d.Table == r.Table && d.Topic == topic {
+		if d.Topic == topic && (d.Table == r.Table || d.Transaction != "") {
 			s.Deliveries = append(s.Deliveries, d)
 		}
 	}
@@ -127,9 +127,7 @@ func (rd *reader) readNotes(s *trace.Stage, hop stored.Hop, topic string, notes 
 	} else if isLate {
 		s.Described = rd.note.Joined
 	}
-	if len(parked.TransactionsOfSink(notes)) > 0 {
-		s.Doubt = "it holds back failed transactions, which millrace pipeline parked list shows"
-	}
+	s.Transactions = r.failedTransactions(hop, notes)
 	if h := rd.note.OpenHold(); h != nil {
 		s.Hold = &trace.Hold{
 			Failure: trace.Failure{Cause: h.Cause, Row: h.Row, IsStep: contracts.WaitsForStep(h.Code), IsBusy: h.Busy},
@@ -146,6 +144,23 @@ func (rd *reader) readNotes(s *trace.Stage, hop stored.Hop, topic string, notes 
 		}
 		s.Waits = append(s.Waits, w)
 	}
+}
+
+// failedTransactions reads a sink's note of them, which is outdated unless the sink reports a problem.
+func (r *row) failedTransactions(hop stored.Hop, notes map[string]json.RawMessage) (all []trace.FailedTransaction) {
+	if !slices.ContainsFunc(r.order.Status.Problems, func(p api.PipelineProblem) bool {
+		return p.Part == hop.Part && connectors.Code(p.Code) == connectors.CodeStepFails
+	}) {
+		return nil
+	}
+	for _, q := range parked.TransactionsOfSink(notes) {
+		isParked := q.Key != ""
+		all = append(all, trace.FailedTransaction{
+			ID: q.Row, Cause: q.Cause, TimeMS: q.SinceMS, IsBusy: q.Busy,
+			HoldsTable: !isParked && slices.Contains(q.Tables, r.Table),
+		})
+	}
+	return all
 }
 
 // readQueues returns the queues of a source's or step's failed and slow changes that may have the row.
@@ -229,7 +244,10 @@ func (rd *reader) sightings(ctx context.Context, s *search, at *findings, index 
 
 func (rd *reader) sight(hop stored.Hop, c *found) trace.Sighting {
 	place := trace.Place{Offset: c.Offset, Row: c.index}
-	s := trace.Sighting{Place: place, Key: c.key, Origin: c.Origin, TimeMS: c.AtUnixMS}
+	s := trace.Sighting{
+		Place: place, Key: c.key, Origin: c.Origin, TimeMS: c.AtUnixMS,
+		Transaction: tableevent.TransactionOf(c.message.Headers),
+	}
 	if hop.Role != api.RoleTarget || c.Origin == tableevent.OriginLog {
 		return s
 	}

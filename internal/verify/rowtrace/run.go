@@ -69,7 +69,7 @@ func (w Worker) Run(ctx context.Context, o Order) (Result, error) {
 			"or the source", len(rows), o.Table, rows[0].Table)}, nil
 	}
 	for _, r := range rows {
-		if refusal := r.readKey(); refusal != "" {
+		if refusal := r.readKey(ctx); refusal != "" {
 			return Result{Refusal: refusal}, nil
 		}
 	}

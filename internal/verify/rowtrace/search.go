@@ -214,7 +214,7 @@ func (m *matcher) hasKey(c *change.Change) bool {
 	}
 	for name, value := range key {
 		f := c.Row.Get(name)
-		if f == nil || string(f.Value) != value && c.Row.KeyText([]string{name}) != value {
+		if f == nil || string(f.Value) != key.Value(name) && c.Row.KeyText([]string{name}) != value {
 			return false
 		}
 	}

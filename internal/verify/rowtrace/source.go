@@ -62,7 +62,7 @@ func (r *row) keyColumns() (table *record.Table, key []record.Column, isKnown bo
 }
 
 // readKey parses the order's key. It returns the refusal of a wrong request, or "".
-func (r *row) readKey() (refusal string) {
+func (r *row) readKey(ctx context.Context) (refusal string) {
 	_, columns, isKnown := r.keyColumns()
 	switch {
 	case !r.Pipeline.Selects(r.Table):
@@ -83,6 +83,12 @@ func (r *row) readKey() (refusal string) {
 		return fmt.Sprintf("In table %s, %v", r.Table, err)
 	}
 	r.key, r.Key = key, key.String()
+	// A mask may give the key another type, and the user may mean that form.
+	if _, _, err := r.condition(columns); err != nil {
+		if !r.hidesKey(ctx, r.Steps.Route(r.end, r.tables, r.routes[0].Hops[0].Steps)) {
+			return fmt.Sprintf("Table %s cannot have the key %s: %v", r.Table, r.Key, err)
+		}
+	}
 	return ""
 }
 
@@ -175,7 +181,7 @@ func (r *row) adoptKey(m *api.NodeMessage) {
 func (r *row) condition(columns []record.Column) (where string, keys contract.Keys, _ error) {
 	var values, terms []string
 	for i := range columns {
-		value := r.key[columns[i].Name]
+		value := r.key.Value(columns[i].Name)
 		values = append(values, value)
 		if r.end.DB == nil {
 			continue
@@ -201,6 +207,8 @@ func equals(c *record.Column, value string, isPostgres bool) (string, error) {
 		return "", fmt.Errorf("column %s needs its bytes in hex", c.Name)
 	case isNumber && !number.MatchString(value): // MySQL would take a prefix of the text
 		return "", fmt.Errorf("column %s needs a number", c.Name)
+	case kind == change.Integer && strings.Contains(value, "."):
+		return "", fmt.Errorf("column %s needs an integer", c.Name)
 	case isPostgres && strings.Contains(value, "\x00"):
 		return "", fmt.Errorf("column %s cannot have a NUL byte", c.Name)
 	}

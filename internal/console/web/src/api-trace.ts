@@ -4,6 +4,7 @@ export interface Delivery {
   at_unix_ms: number
   table: string
   key: string
+  transaction?: string
   outcome: 'delivered' | 'omitted' | 'retrying' | 'rejected' | 'skipped'
   attempts: number
   answer?: string

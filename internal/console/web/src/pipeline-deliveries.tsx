@@ -23,8 +23,10 @@ export function Deliveries({ name }: { name: string }): JSX.Element {
 
 function Target({ pipeline, of }: { pipeline: string; of: TargetDeliveries }): JSX.Element {
   const t = texts.value.pipeline.trace
-  const row = ({ table, key }: Delivery): JSX.Element | string =>
-    key ? <a href={traceAddress(pipeline, table, key)}>{`${table} ${key}`}</a> : table
+  const row = ({ table, key, transaction }: Delivery): JSX.Element | string => {
+    const text = `${table} ${key}`.trim()
+    return key && !transaction ? <a href={traceAddress(pipeline, table, key)}>{text}</a> : text
+  }
   return (
     <section>
       <h2>{of.target}</h2>

@@ -1,8 +1,8 @@
 // The texts of the trace of a row and of recent deliveries, in English and Chinese.
 
 export const traceEn = {
-  text: 'Follow one row to all targets. The trace shows no values besides the key.',
-  keyHint: 'Such as 17, or order_id=17,line=2',
+  text: 'Follow one row to all targets. Errors and the answers of receivers may quote its values.',
+  keyHint: 'Such as 17, or line=2, order_id=17',
   run: 'Trace',
   target: 'Target',
   result: 'Result',
@@ -41,8 +41,8 @@ export const traceEn = {
 }
 
 export const traceZh: typeof traceEn = {
-  text: '跟踪一行数据到所有目标。除主键外，不显示任何值。',
-  keyHint: '例如 17，或 order_id=17,line=2',
+  text: '跟踪一行数据到所有目标。错误信息和接收方的响应可能包含该行的值。',
+  keyHint: '例如 17，或 line=2, order_id=17',
   run: '跟踪',
   target: '目标',
   result: '结果',
