@@ -31,15 +31,26 @@ func confirmationCommand(c *client, action, short, effect string) *cobra.Command
 			if err != nil {
 				return err
 			}
-			return c.show(cmd, done, func(w io.Writer) {
-				say(w, "TABLE\tTARGET\tDIFFERENCE\n")
-				for _, copied := range done.Copies {
-					say(w, "%s\t%s\t%s\n", copied.Table, copied.Target, cmp.Or(copied.Difference, "not compared"))
-				}
-				say(w, "%s; %s waits for that\n", effect, shell.Command("millrace pipeline wait", args[0]))
-			})
+			return c.show(cmd, done, func(w io.Writer) { showConfirmed(w, args[0], effect, done.Copies) })
 		},
 	}
 	cmd.Flags().StringVar(&in.Target, "target", "", "Only the copies in the target with this name.")
 	return cmd
+}
+
+func showConfirmed(w io.Writer, pipeline, effect string, copies []api.ConfirmedCopy) {
+	// An answer is either for reloads, which concern all targets, or for differences.
+	if len(copies) > 0 && copies[0].Target == "*" {
+		effect = "Millrace now reloads these tables"
+		say(w, "TABLE\tSOURCE\n")
+		for _, copied := range copies {
+			say(w, "%s\t%s\n", copied.Table, copied.Source)
+		}
+	} else {
+		say(w, "TABLE\tTARGET\tDIFFERENCE\n")
+		for _, copied := range copies {
+			say(w, "%s\t%s\t%s\n", copied.Table, copied.Target, cmp.Or(copied.Difference, "not compared"))
+		}
+	}
+	say(w, "%s; %s waits for that\n", effect, shell.Command("millrace pipeline wait", pipeline))
 }

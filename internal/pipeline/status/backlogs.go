@@ -9,11 +9,13 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/pipeline/bottleneck"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/stored"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // backlogs returns the backlog of each target that has one.
@@ -32,12 +34,28 @@ func (o Observation) backlogs(tables []api.PipelineTable) (backlogs []api.Pipeli
 				routes = append(routes, o.backlogRoute(chain, tables))
 			}
 		}
-		if b := bottleneck.Find(routes, all); b != nil {
+		if b := bottleneck.Find(routes, all); b != nil && !o.awaitsFix(sink, b) {
 			b.Message, b.Fix = describeLimit(b)+" "+describeTrend(b), backlogFix(b)
 			backlogs = append(backlogs, *b)
 		}
 	}
 	return backlogs
+}
+
+// awaitsFix reports whether a backlog consists of changes that wait behind a failed one. The sink is
+// idle then, which looks like a wait for Kafka.
+func (o Observation) awaitsFix(sink stored.Member, b *api.PipelineBacklog) bool {
+	isIdle := b.Limit == api.LimitKafka && b.Part == sink.Part
+	return isIdle && slices.ContainsFunc(o.Reports[sink.Name].Problems, func(p health.Problem) bool {
+		return p.Code == connectors.CodeStepFails
+	})
+}
+
+// awaitsConfirmation reports whether a source does not reload a table until a user answers.
+func (o Observation) awaitsConfirmation(source stored.Member, table string) bool {
+	return slices.ContainsFunc(o.Reports[source.Name].Problems, func(p health.Problem) bool {
+		return p.Code == connectors.CodeReloadUnconfirmed && p.Table == table
+	})
 }
 
 func (o Observation) reportsOf(m stored.Member) bottleneck.Connector {
@@ -58,7 +76,9 @@ func (o Observation) backlogRoute(chain []stored.Member, tables []api.PipelineTa
 		if t.Source == source.Part {
 			loaded[t.Target] += t.RowsLoaded
 			isLoading := t.State == api.TableLoading || t.State == api.TableReloading
-			r.IsLoading = r.IsLoading || t.Target == sink.Part && isLoading
+			if isLoading && t.Target == sink.Part && !o.awaitsConfirmation(source, t.Table) {
+				r.IsLoading = true
+			}
 		}
 	}
 	if tasks := o.Reports[source.Name].Tasks; len(tasks) > 0 {
