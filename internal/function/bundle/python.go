@@ -29,13 +29,21 @@ func PythonFunctions(dir string) []string {
 	})
 }
 
+// notOneFunction returns the error of a folder in which no file, or several, define a function.
+func notOneFunction(files []string) error {
+	const rule = "exactly one of its Python files must use @on_change, @on_transaction, @on_rows or @function"
+	if len(files) == 0 {
+		return fmt.Errorf("%s, but 0 do. For a handler(event, context), use --handler", rule)
+	}
+	return fmt.Errorf("%s, but %d do: %s. Give each function its own folder", rule, len(files), strings.Join(files, ", "))
+}
+
 func (b *builder) buildPython(ctx context.Context) (map[string]string, error) {
 	command := pythonHandlerCommand + quote(b.Handler)
 	if b.Handler == "" {
 		files := PythonFunctions(b.Dir)
 		if len(files) != 1 {
-			return nil, fmt.Errorf("exactly one of its Python files must use @on_change, @on_transaction, @on_rows "+
-				"or @function, but %d do. For a handler(event, context), use --handler", len(files))
+			return nil, notOneFunction(files)
 		}
 		command = "python3 " + quote(files[0])
 	}

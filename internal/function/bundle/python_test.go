@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -19,5 +20,11 @@ func TestPythonFunctions(t *testing.T) {
 	}
 	if got, want := PythonFunctions(dir), []string{"a.py", "b.py", "c.py"}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestSeveralFunctionsAreNamed(t *testing.T) {
+	if err := notOneFunction([]string{"a.py", "b.py"}); !strings.Contains(err.Error(), "2 do: a.py, b.py") {
+		t.Error(err)
 	}
 }

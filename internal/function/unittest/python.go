@@ -84,7 +84,18 @@ func pythonTest(dir, name string, c *Case) (Test, error) {
 		}
 	}
 	path := "test_" + name + ".py"
-	return Test{Path: path, Command: "python3 -m pytest " + path, text: c.about("#") + imports.String() + text}, nil
+	command := pythonOf(dir) + " -m pytest " + path
+	return Test{Path: path, Command: command, text: c.about("#") + imports.String() + text}, nil
+}
+
+// pythonOf returns the Python of a project's virtual environment, or else that of the PATH.
+func pythonOf(dir string) string {
+	for _, python := range []string{".venv/bin/python", "venv/bin/python"} {
+		if _, err := os.Stat(filepath.Join(dir, python)); err == nil {
+			return python
+		}
+	}
+	return "python3"
 }
 
 func findPythonHandler(dir string, c *Case) (module, handler string, err error) {
