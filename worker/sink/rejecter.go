@@ -64,8 +64,11 @@ func (j *rejecter) condemn(ctx context.Context, guilty []*connectors.RecordError
 		}
 	}
 	for _, g := range guilty {
-		m, nth := &j.batch.from[g.Index], j.batch.records[g.Index].Nth
-		if err := j.reject(ctx, m, nth, deadletter.StagePut, g.Err); err != nil {
+		m, r, cause := &j.batch.from[g.Index], &j.batch.records[g.Index], g.Err
+		if j.Pipeline != "" && j.holder.suspendsAt(m) {
+			cause = nameRejectedRow(r, cause)
+		}
+		if err := j.reject(ctx, m, r.Nth, deadletter.StagePut, cause); err != nil {
 			return err
 		}
 	}
