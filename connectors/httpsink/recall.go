@@ -21,7 +21,7 @@ func (t *task) Recall(ctx context.Context) (accepted func(*record.Record) bool, 
 		}
 	}
 	known := t.known
-	t.inventory = inventory{known: map[place]*item{}}
+	t.inventory = inventory{known: map[place]*item{}, last: t.last} // the worker asks for the answers next
 	return func(r *record.Record) bool {
 		it := known[placeOf(r)]
 		return it != nil && it.done && it.blame == nil

@@ -136,3 +136,17 @@ func TestTooManyRequests(t *testing.T) {
 	k.SendAhead(records[4:], false)
 	awaitIdle(t, k, r, 1, "0 1 2 3 4")
 }
+
+func TestAnswerOutlastsRecall(t *testing.T) {
+	t.Parallel()
+	k := open(t, receive(t, nil).URL)
+	if err := k.Put(t.Context(), recs(2, 2)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := k.Recall(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got := k.Answer(1); got.Attempts != 1 || got.Text != "200 OK" {
+		t.Errorf("got %+v", got)
+	}
+}
