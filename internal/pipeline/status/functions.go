@@ -117,10 +117,32 @@ func adviseOnFunction(p *stored.Pipeline, m stored.Member, problems []health.Pro
 	for i := range problems {
 		problem := &problems[i]
 		isFailure := problem.Code == connectors.CodeStepFails || problem.Code == connectors.CodeRowsParked
-		if hasFunction && isFailure {
-			problem.Fix += "\nTo run the code in the current folder on the change on which function " +
-				cmp.Or(f.Own[definition.KeyFunction], f.Label) + " has failed: " +
-				shell.Command("millrace function dev --failed --pipeline", p.Spec.Name)
+		if !hasFunction || !isFailure {
+			continue
+		}
+		name := cmp.Or(f.Own[definition.KeyFunction], f.Label)
+		command := shell.Command("millrace function dev --failed --pipeline", p.Spec.Name)
+		switch mayBeFunction, mayBeOther := suspectsOf(p, m, problem.Table); {
+		case mayBeFunction && mayBeOther:
+			problem.Fix += fmt.Sprintf("\nIf the failed step is %s, function %s, this runs the code in the current "+
+				"folder on the change: %s", f.Label, name, command)
+		case mayBeFunction:
+			problem.Fix += "\nTo run the code in the current folder on the change on which function " + name +
+				" has failed: " + command
 		}
 	}
+}
+
+// suspectsOf reports whether a member's function gets a table, and whether another of its steps does.
+// A problem does not tell which step has failed.
+func suspectsOf(p *stored.Pipeline, m stored.Member, table string) (function, other bool) {
+	_, function = m.TargetFunctionPrefix()
+	for _, step := range p.StepsIn(m) {
+		if table != "" && !step.Applies(table) {
+			continue
+		}
+		isMapping := step.Mapping != ""
+		function, other = function || !isMapping, other || isMapping
+	}
+	return function || !other, other // an earlier step may have renamed the table
 }

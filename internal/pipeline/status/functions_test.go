@@ -5,10 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit/fixture"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/stored"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 func TestQueueDelaysOnlyItsTables(t *testing.T) {
@@ -41,5 +43,17 @@ func TestQueueDelaysOnlyItsTables(t *testing.T) {
 	source.WaitingTables[0].Table = ""
 	if f, _ := HostedBy(p, p.End("db")); !strings.HasSuffix(o.holdNote(f), "millrace function scale f --max auto") {
 		t.Errorf("a step that holds the source has the note %q", o.holdNote(f))
+	}
+}
+
+func TestFailedMappingGetsNoAdviceOnFunction(t *testing.T) {
+	t.Parallel()
+	p := fixture.Healing(t, fixture.FileWith(`{function: f, tables: [a, b]}, {mapping: "row.x > 1", tables: [b, c]}`, ""))
+	for table, want := range map[string]string{"a": "function f has failed", "b": "If the failed step is step 1", "c": ""} {
+		problems := []health.Problem{{Code: connectors.CodeStepFails, Table: "public." + table}}
+		adviseOnFunction(p, p.End("db"), problems)
+		if fix := problems[0].Fix; !strings.Contains(fix, want) || want == "" && fix != "" {
+			t.Errorf("%s: got %q, want %q", table, fix, want)
+		}
 	}
 }

@@ -102,3 +102,9 @@ func (p *Pipeline) Selects(table string) bool { return definition.Selection(p.Sp
 
 // IsSum reports whether a step's sum makes a schema.table.
 func (p *Pipeline) IsSum(table string) bool { return p.InputOf(table) != table }
+
+// StepsIn returns the steps of the pipeline or of a target that a member runs, without the target's
+// function and condition.
+func (p *Pipeline) StepsIn(m Member) []definition.Step {
+	return slices.DeleteFunc(p.Route("", m.Part), func(s definition.Step) bool { return !p.runs(m, s) })
+}
