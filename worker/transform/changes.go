@@ -355,7 +355,7 @@ func (c *changeCall) addResult(o *pipe.Outcome, m *kafka.Fetched, p pending, r *
 			o.Trace, o.Busy = shortTrace(r.Trace), r.Retriable && !r.Late
 		}
 		failed := pipe.Outcome{Reason: cmp.Or(r.Reason, "the function gave no reason"), Retriable: r.Retriable}
-		if o.Action != pipe.Fail && !r.Retriable {
+		if o.Action != pipe.Fail && !r.Retriable && r.Trace == "" {
 			failed.Reason += c.explainMissingOld(p)
 		}
 		return failed.Err()

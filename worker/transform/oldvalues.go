@@ -55,6 +55,7 @@ func (w *oldValueWatch) observe(c *change.Change, unknown []string) {
 
 // explainMissingOld returns an addition to the reason of a failure, if the handler has got an update
 // without all old values. Handlers of release bac1e0d2 got the new values there, and may lack a guard.
+// A failure with a stack trace needs no guess, because the trace shows whether before is the cause.
 func (c *changeCall) explainMissingOld(failed pending) string {
 	lacksOld := func(p pending) bool {
 		return p.message == failed.message && p.Op == change.Update && len(p.Old().Unknown) > 0
@@ -63,10 +64,8 @@ func (c *changeCall) explainMissingOld(failed pending) string {
 	if c.ignoresBefore || !isAffected {
 		return ""
 	}
-	remedy := "deploy a version of the function that allows for it"
 	if c.isMapping {
-		remedy = "test has(before.COLUMN) in the mapping"
+		return " (the update has unknown old values: test has(before.COLUMN))"
 	}
-	return ". The update has unknown old values, so before is null or lacks columns. If that is the cause, " + remedy +
-		". Whole old rows in the source's log, as with REPLICA IDENTITY FULL, help only later changes"
+	return " (if the handler reads before: the update has unknown old values)"
 }

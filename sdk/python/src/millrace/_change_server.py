@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import traceback
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
@@ -59,7 +60,7 @@ def failure(e: Exception, given: Input, subject: str = "") -> pb.ChangeResult:
     failed = _failed(e, quiet=is_sample, subject=subject or given.label())
     return pb.ChangeResult(
         action=failed.action,
-        reason=failed.reason,
+        reason=failed.reason + _hint_on_old_values(e, given),
         retriable=failed.retriable,
         retry_after_ms=failed.retry_after_ms,
         trace=failed.trace,
@@ -94,6 +95,17 @@ def _result(
     changes = [given.whole(x) for x in made]
     action = pb.ACTION_REPLACE if changes else pb.ACTION_DROP
     return pb.ChangeResult(action=action, changes=changes, state=update, reports=encode_reports(reports or ()))
+
+
+def _hint_on_old_values(e: Exception, given: Input) -> str:
+    """Explains an error that an incomplete `before` can cause, if the failed code reads it."""
+    shape = given.shape
+    lacks_old = shape.fields["op"] == "update" and not shape.row.keys() <= shape.before.keys()
+    if not lacks_old or not isinstance(e, (TypeError, KeyError, AttributeError)):
+        return ""
+    if not any("before" in frame.f_code.co_names for frame, _ in traceback.walk_tb(e.__traceback__)):
+        return ""
+    return " (the update has unknown old values, so before is None or lacks columns)"
 
 
 def on_change(
