@@ -247,6 +247,8 @@ type TargetRequest struct {
 	// Types, OrderBy and PartitionBy have the user's choices for columns and tables, each as the value
 	// of a config key. They are empty if there are none.
 	Types, OrderBy, PartitionBy string
+	// Reports means that the rows are the reports of functions, whose operation says nothing.
+	Reports bool
 }
 
 // The purposes of a copy.

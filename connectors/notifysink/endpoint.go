@@ -66,7 +66,7 @@ func mailConfig(r connectors.TargetRequest) map[string]string {
 	if r.Scheme.Name == "smtps" {
 		c[SMTPSecurity] = "tls"
 	}
-	return c
+	return withTitle(c, r)
 }
 
 func chatConfig(r connectors.TargetRequest) map[string]string {
@@ -76,5 +76,13 @@ func chatConfig(r connectors.TargetRequest) map[string]string {
 	}
 	c := webclient.AddressKeys(r.Address, scheme)
 	c[Channel], c[Template] = channel, pipelineText
+	return withTitle(c, r)
+}
+
+// withTitle leaves the operation out of a report's title. Each record with a key counts as an update.
+func withTitle(c map[string]string, r connectors.TargetRequest) map[string]string {
+	if r.Reports {
+		c[Title] = "{{table}}"
+	}
 	return c
 }

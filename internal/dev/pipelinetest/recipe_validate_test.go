@@ -63,6 +63,9 @@ func TestRecipeValidate(t *testing.T) {
 			COLLATE "C" FROM validation_reports WHERE email = '***' ORDER BY 1`), want...)
 		messages := regexp.MustCompile(`Order [^"\\]*`).FindAllString(strings.Join(chat.all(), ""), -1)
 		requireTexts(t, "the chat", slices.Compact(slices.Sorted(slices.Values(messages))), want...)
+		if first := chat.all()[0]; !strings.Contains(first, `validation_reports\nOrder`) {
+			t.Errorf("the title is not the table's name: %s", first)
+		}
 
 		if out, err := r.command("pipeline", "delete", "validation-reports").CombinedOutput(); err == nil {
 			t.Errorf("the reports' pipeline was deleted alone: %s", out)

@@ -29,6 +29,12 @@ func CarrierSpec(spec api.PipelineSpec, topicPrefix string) api.PipelineSpec {
 	}
 }
 
+// IsCarrier reports whether a spec has the form of a CarrierSpec.
+func IsCarrier(spec api.PipelineSpec) bool {
+	owner, hasSuffix := strings.CutSuffix(spec.Name, CarrierSuffix)
+	return hasSuffix && len(spec.Sources) == 1 && strings.HasSuffix(spec.Sources[0].URL, ReportsTopic("", owner))
+}
+
 func checkReports(spec api.PipelineSpec) error {
 	if len(spec.Reports) == 0 {
 		return nil

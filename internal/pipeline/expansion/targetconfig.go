@@ -34,7 +34,7 @@ func (d *Blueprint) TargetConfig(t definition.Target, streams []string) definiti
 		Address: &t.Address, Routes: names.Routes(), Format: names.Fallback, Schema: t.Schema, Shape: t.Shape,
 		ShardColumn: d.Spec.ShardColumn, Drop: drops(t), Replace: t.Overwrites(), Purpose: t.For,
 		Types: definition.EncodeTypes(t.Types), OrderBy: definition.EncodeLayouts(t.Layout, definition.OrderOf),
-		PartitionBy: definition.EncodeLayouts(t.Layout, definition.PartitionOf),
+		PartitionBy: definition.EncodeLayouts(t.Layout, definition.PartitionOf), Reports: definition.IsCarrier(d.Spec),
 	})
 	c[config.ConnectorClass], c[config.Topics] = t.Endpoint.Class, strings.Join(streams, ",")
 	c[config.StreamTables] = definition.AnyOf(t.Tables...)
