@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
@@ -151,5 +152,34 @@ func TestTransactionsThatWait(t *testing.T) {
 		r.edit("on_error: park", "config: {function.transaction.changes.max: 30001}")
 		r.wait(r.name)
 		r.expect("4:30001", "5:3")
+	})
+}
+
+func TestTraceOfFailedTransaction(t *testing.T) {
+	eachRecipeEngine(t, func(t *testing.T, base *recipeRun) {
+		r := startWholeRun(base, "", "")
+		r.write(orderTransaction(1, 30))
+		r.expect("1:3")
+		r.write(orderTransaction(2, 13))
+		r.awaitStatus(r.name, "unlucky total")
+		r.write(orderTransaction(3, 30))
+		r.awaitOutput("check delivered (attempts: 1", "trace", r.name, "orders", "1")
+		r.awaitOutput("check rejected The function fails on transaction", "trace", r.name, "orders", "2")
+		r.awaitOutput("check waiting it is behind another transaction", "trace", r.name, "orders", "3")
+		r.awaitOutput(".order_lines transaction ", "deliveries", r.name, "check")
+		r.skip("order_lines")
+		r.awaitOutput("check skipped", "trace", r.name, "orders", "2")
+		r.logOutput("deliveries", r.name, "check")
+	})
+}
+
+// awaitOutput waits until a command prints a text, apart from its spacing.
+func (r *wholeRun) awaitOutput(want string, args ...string) {
+	r.t.Helper()
+	testkit.Eventually(r.t, 20*time.Second, want, func() error {
+		if out := output(r.t, r.pipeline(args...)); !strings.Contains(strings.Join(strings.Fields(string(out)), " "), want) {
+			return fmt.Errorf("got %s", out)
+		}
+		return nil
 	})
 }

@@ -224,7 +224,7 @@ var pipelineShards = []suite{
 		tests: selection{pipelinetest: `
 			TestTransactionsWithUnpublishedTables TestTransactionsWithCascadeIntoLoad
 			TestTransactionsWithCascadeIntoNewTable TestTransactionsFromBeforeAnEdit TestTransactionsDuringLoad
-			TestTransactionsBehindFailingStep TestTransactionsThatWait
+			TestTransactionsBehindFailingStep TestTransactionsThatWait TestTraceOfFailedTransaction
 			TestContext TestContextOfLargeTransactions TestContextInMongoDB TestAuditedDeletesOfMongoDB`},
 	},
 	{
