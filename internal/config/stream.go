@@ -20,6 +20,7 @@ const (
 	StreamContracts   = "stream.contracts"
 	StreamProtect     = "stream.protect"
 	StreamStep        = "stream.step"
+	StreamDatabase    = "stream.database"
 	ParkSecret        = "errors.park.secret"
 	ParkSteps         = "errors.park.steps"
 	ParkRows          = "errors.park.rows"
@@ -118,6 +119,12 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 		Doc: "Pipelines set this key. It has the tables and columns of the steps in other connectors, for the check " +
 			"of contracts.",
 	})
+	if kind != connectors.KindSource {
+		keys = append(keys, configdef.Key{
+			Name: StreamDatabase, Type: configdef.String, Default: "",
+			Doc: "Pipelines set this key for a target's format, to the PostgreSQL database that source.db names.",
+		})
+	}
 	for i := range keys {
 		keys[i].Importance, keys[i].Group, keys[i].Rows = configdef.Low, "Common", configdef.RowsStay
 	}

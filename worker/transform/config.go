@@ -199,6 +199,7 @@ func optionsOf(v configdef.Values, d runner.Deps) (Options, error) {
 		OldRows:       v.String(spec.OldRows),
 		Event:         v.String(spec.Event),
 		Format:        v.String(spec.Format),
+		Database:      d.Config[config.StreamDatabase],
 		Destination:   v.Bool(spec.Destination),
 		Transactions:  v.Bool(spec.Transactions),
 		Renames:       v.List(spec.Renames),

@@ -30,7 +30,7 @@ func withFormat(f *Function, handler pipe.Function) (pipe.Function, error) {
 	if o.Format == "" || o.Event == spec.EventDTS || f.sessions.latest().changes != nil {
 		return handler, nil
 	}
-	writer, err := change.NewDebeziumWriter(o.Converters, o.Format == spec.FormatDebezium)
+	writer, err := change.NewDebeziumWriter(o.Converters, o.Format == spec.FormatDebezium, o.Database)
 	if err != nil {
 		_ = f.Close()
 		return nil, err

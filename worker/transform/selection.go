@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	spec "github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/connectors/transform/mapping"
+	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
@@ -34,7 +35,8 @@ func openSelection(v configdef.Values, d runner.Deps) openFunc {
 			s.codec, err = change.NewCodec(d.Converters)
 		}
 		if format := v.String(spec.SelectFormat); err == nil && format != "" {
-			s.debezium, err = change.NewDebeziumWriter(d.Converters, format == spec.FormatDebezium)
+			database := d.Config[config.StreamDatabase]
+			s.debezium, err = change.NewDebeziumWriter(d.Converters, format == spec.FormatDebezium, database)
 		}
 		return s, err
 	}

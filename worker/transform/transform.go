@@ -83,8 +83,8 @@ type Options struct {
 	OldRows string
 	// Event is the value of function.event.
 	Event string
-	// Format is the value of function.format.
-	Format string
+	// Format is the value of function.format, and Database that of stream.database.
+	Format, Database string
 	// Destination is the value of function.destination.
 	Destination bool
 	// Transactions is the value of function.transactions. AnyKind accepts a handler of either kind, for

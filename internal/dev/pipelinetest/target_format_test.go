@@ -116,6 +116,7 @@ func TestFormatOfFunctionTargets(t *testing.T) {
 type envelope struct {
 	Op            string
 	Before, After map[string]any
+	Source        struct{ DB string }
 }
 
 // envelopesOf reads Debezium's messages, with or without a schema.

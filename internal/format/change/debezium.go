@@ -17,12 +17,14 @@ type DebeziumWriter struct {
 }
 
 // NewDebeziumWriter returns a writer that reads with a connector's converters. With withSchema, each
-// envelope has the members schema and payload.
-func NewDebeziumWriter(config convert.Config, withSchema bool) (*DebeziumWriter, error) {
+// envelope has the members schema and payload. database is that of a PostgreSQL source, which Canal JSON
+// lacks, or empty.
+func NewDebeziumWriter(config convert.Config, withSchema bool, database string) (*DebeziumWriter, error) {
 	codec, err := NewCodec(config)
 	if err != nil {
 		return nil, err
 	}
+	codec.catalog = database
 	encoder, err := convert.NewEncoder(convert.Config{
 		Value: convert.Debezium, ValueOptions: map[string]string{"schemas.enable": strconv.FormatBool(withSchema)},
 	})

@@ -89,6 +89,8 @@ type Codec struct {
 	encoder, structs *convert.Encoder
 	tables           map[*record.Table]restoredTable
 	outputs          map[*record.Table]*output
+	// catalog is the Catalog of the tables whose messages have none.
+	catalog string
 	// scratch takes a message while its size is unknown.
 	scratch []byte
 	// records is the decoder's output, during Decode.
@@ -369,6 +371,9 @@ func (c *Codec) restore(decoded *record.Table) restoredTable {
 		if column.Type == "pg_catalog.text" {
 			column.Type, t.Envelope.Connector = "text", "postgresql"
 		}
+	}
+	if t.Catalog == "" {
+		t.Catalog = c.catalog
 	}
 	if t.Catalog != "" {
 		t.Envelope.Connector = "postgresql"

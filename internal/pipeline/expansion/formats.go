@@ -87,15 +87,29 @@ func (d *Blueprint) inheritSpelling(part string, c definition.Settings) {
 	}
 }
 
+// postgresDatabase returns the name of the database if all sources are PostgreSQL and share it, or "".
+func (d *Blueprint) postgresDatabase() (name string) {
+	for i, s := range d.Sources {
+		if s.Endpoint.System != "postgres" || i > 0 && s.Address.Path != name {
+			return ""
+		}
+		name = s.Address.Path
+	}
+	return name
+}
+
 // placeFormats keeps the connectors that change a format off the workers of earlier releases, which
-// would send Canal JSON.
-func placeFormats(members []stored.Member) {
+// would send Canal JSON. It also gives them the database for their envelopes.
+func placeFormats(members []stored.Member, database string) {
 	for _, m := range members {
 		prefix, _ := m.TargetFunctionPrefix()
 		ofSelection := m.Config[transform.SelectFormat] +
 			m.Config[definition.TransformsKey+"."+definition.AliasSelect+".format"]
 		if ofSelection != "" || m.Config[prefix+transform.Format] != "" {
 			m.Config[config.PlacementLabels] = definition.JoinList(m.Config[config.PlacementLabels], config.FormatsLabel+"=true")
+			if database != "" {
+				m.Config[config.StreamDatabase] = database
+			}
 		}
 	}
 }
