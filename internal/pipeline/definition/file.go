@@ -179,7 +179,8 @@ func (w Walker) Check(n *yaml.Node, t reflect.Type, path string) error {
 }
 
 var scalarNames = map[string]string{
-	"string": "text: put it in quotes", "int": "a number without quotes", "bool": "true or false",
+	"string": "text: put it in quotes", "bool": "true or false",
+	"int": "a number without quotes", "int64": "a number without quotes",
 }
 
 func (w Walker) checkMapping(n *yaml.Node, t reflect.Type, path string) error {

@@ -91,3 +91,11 @@ func TestJoinTakesUnquotedNull(t *testing.T) {
 	t.Parallel()
 	mustParse(t, minimal+"steps: [{join: {table: a, with: {b: {table: b, on: x=y, as: list, missing: null}}}}]\n")
 }
+
+func TestQuotedNumberIsExplained(t *testing.T) {
+	t.Parallel()
+	_, err := ParseFile([]byte(minimal + `confirm_calls: "10"`))
+	if err == nil || !strings.HasSuffix(err.Error(), "a number without quotes") {
+		t.Error(err)
+	}
+}
