@@ -25,12 +25,12 @@ const (
 )
 
 // Canary gives a version a share of the keys, or another share.
-func (h *Herder) Canary(ctx context.Context, name string, in api.FunctionCanary) (*api.Function, error) {
-	seen, err := h.Function(name)
+func (fm *FunctionManager) Canary(ctx context.Context, name string, in api.FunctionCanary) (*api.Function, error) {
+	seen, err := fm.Function(name)
 	if err != nil {
 		return nil, err
 	}
-	return h.change(ctx, name, false, func(f *commandv1.Function) error {
+	return fm.change(ctx, name, false, func(f *commandv1.Function) error {
 		in := in
 		if in.Version == "" && f.Canary.GetShare() > 0 {
 			in.Version = f.Canary.Version
@@ -92,8 +92,8 @@ func startCanary(f *commandv1.Function, in api.FunctionCanary, shadowed uint64) 
 }
 
 // EndCanary gives all keys back to the current version.
-func (h *Herder) EndCanary(ctx context.Context, name string) error {
-	_, err := h.change(ctx, name, false, func(f *commandv1.Function) error {
+func (fm *FunctionManager) EndCanary(ctx context.Context, name string) error {
+	_, err := fm.change(ctx, name, false, func(f *commandv1.Function) error {
 		f.Canary = nil
 		return nil
 	})
@@ -101,13 +101,13 @@ func (h *Herder) EndCanary(ctx context.Context, name string) error {
 }
 
 // endIfWorse takes a canary back that fails too many records which the current version can do.
-func (h *Herder) endIfWorse(ctx context.Context, name string) {
-	seen, err := h.Function(name)
+func (fm *FunctionManager) endIfWorse(ctx context.Context, name string) {
+	seen, err := fm.Function(name)
 	if err != nil || seen.Canary == nil {
 		return
 	}
 	began, records, worse := seen.Canary.BeganUnixMS, seen.Canary.Records, seen.Canary.Worse
-	_, _ = h.change(ctx, name, false, func(f *commandv1.Function) error {
+	_, _ = fm.change(ctx, name, false, func(f *commandv1.Function) error {
 		c := f.Canary
 		if c.GetShare() == 0 || c.BeganUnixMs != began || worse*whole <= uint64(c.MaxErrors)*max(records, leastRecords) {
 			return nil
@@ -119,11 +119,11 @@ func (h *Herder) endIfWorse(ctx context.Context, name string) {
 }
 
 // noteWorks notes if the current version works in a task: from then on no task goes back to the one before by itself.
-func (h *Herder) noteWorks(f *commandv1.Function) {
+func (fm *FunctionManager) noteWorks(f *commandv1.Function) {
 	if f.Worked == f.Current {
 		return
 	}
-	h.cluster.eachTask(f.Name, func(_ string, _ int32, u unit) {
+	fm.cluster.eachTask(f.Name, func(_ string, _ int32, u unit) {
 		if u.s.GetProgress().GetFunctionState().GetVersion() == f.Current {
 			f.Worked = f.Current
 		}

@@ -40,14 +40,14 @@ func (sr *StatusReader) taskLoad(c *state.Connector, u unit) *api.FunctionLoad {
 }
 
 // addWork adds the load of a function's tasks, and its usage outside of them.
-func (h *Herder) addWork(f *api.Function) {
+func (fm *FunctionManager) addWork(f *api.Function) {
 	var tasks []api.TaskProgress
 	for _, name := range f.Connectors {
-		if p, err := h.StatusReader.Progress(name); err == nil {
+		if p, err := fm.progress(name); err == nil {
 			tasks = append(tasks, p.Tasks...)
 		}
 	}
-	f.Load, f.UsageOutsideTasks = workload.Sum(tasks), h.OutsideUsage.of(f.Name)
+	f.Load, f.UsageOutsideTasks = workload.Sum(tasks), fm.outside.of(f.Name)
 }
 
 // OutsideUsage sums the usage of deployed functions outside of tasks. It is safe for concurrent use.

@@ -91,19 +91,36 @@ func (cv clusterView) function(name string) (*commandv1.Function, error) {
 	return nil, fault.New(fault.NotFound, "Function %s is not deployed%s", name, hint)
 }
 
+// functionLeader is the part of Cluster that stores functions and restarts their tasks.
+type functionLeader interface {
+	proposer
+	Restart(ctx context.Context, units []state.UnitID) error
+	PutCode(ctx context.Context, digest string, r io.Reader) error
+	OpenCode(ctx context.Context, digest string) (*os.File, error)
+	HoldCode(ctx context.Context, digest string) (size int64, err error)
+}
+
+// FunctionManager deploys functions, and manages their versions, shadows, canaries and scale.
+type FunctionManager struct {
+	cluster  clusterView
+	leader   functionLeader
+	progress func(connector string) (*api.Progress, error)
+	outside  *OutsideUsage
+}
+
 // PutCode stores what is uploaded, if it has the digest. It becomes part of something only when a version names it.
-func (h *Herder) PutCode(ctx context.Context, digest string, r io.Reader) error {
-	return h.c.PutCode(ctx, digest, r)
+func (fm *FunctionManager) PutCode(ctx context.Context, digest string, r io.Reader) error {
+	return fm.leader.PutCode(ctx, digest, r)
 }
 
 // OpenCode opens what was uploaded.
-func (h *Herder) OpenCode(ctx context.Context, digest string) (*os.File, error) {
-	return h.c.OpenCode(ctx, digest)
+func (fm *FunctionManager) OpenCode(ctx context.Context, digest string) (*os.File, error) {
+	return fm.leader.OpenCode(ctx, digest)
 }
 
 // Deploy stores a version, and the function where there is none, and makes that version the current one. Deploying what is there already changes nothing
 // but what is current.
-func (h *Herder) Deploy(ctx context.Context, name string, in api.DeployFunction) (*api.Function, error) {
+func (fm *FunctionManager) Deploy(ctx context.Context, name string, in api.DeployFunction) (*api.Function, error) {
 	if !functionName.MatchString(name) {
 		return nil, fault.New(fault.Invalid, "%q is not a valid function name: use up to 100 letters, digits, dots, dashes and underscores", name)
 	}
@@ -114,16 +131,16 @@ func (h *Herder) Deploy(ctx context.Context, name string, in api.DeployFunction)
 	if err != nil {
 		return nil, err
 	}
-	if err := h.checkRuntime(v.Settings); err != nil {
+	if err := fm.checkRuntime(v.Settings); err != nil {
 		return nil, err
 	}
 	if v.Code != nil {
 		// First the bytes, on a majority of the coordinators, then the word of them: what is deployed can be had whoever fails (I7).
-		if v.Code.Size, err = h.c.HoldCode(ctx, v.Code.Digest); err != nil {
+		if v.Code.Size, err = fm.leader.HoldCode(ctx, v.Code.Digest); err != nil {
 			return nil, err
 		}
 	}
-	return h.change(ctx, name, true, func(f *commandv1.Function) error {
+	return fm.change(ctx, name, true, func(f *commandv1.Function) error {
 		if v.Version = in.Version; v.Version == "" {
 			v.Version = nextVersion(f)
 			for _, had := range f.Versions {
@@ -160,24 +177,28 @@ func (h *Herder) Deploy(ctx context.Context, name string, in api.DeployFunction)
 }
 
 // change stores what edit makes of a function. A change that somebody else made meanwhile is kept: edit is done anew on top of it.
-func (h *Herder) change(ctx context.Context, name string, create bool, edit func(*commandv1.Function) error) (*api.Function, error) {
+func (fm *FunctionManager) change(
+	ctx context.Context, name string, create bool, edit func(*commandv1.Function) error,
+) (*api.Function, error) {
 	for {
-		old, err := h.cluster.function(name)
+		old, err := fm.cluster.function(name)
 		if err != nil && !create {
 			return nil, err
 		}
 		f := &commandv1.Function{Name: name}
 		if old != nil {
 			f = proto.CloneOf(old)
-			h.noteWorks(f) // before there is another one
+			fm.noteWorks(f) // before there is another one
 		}
 		if err := edit(f); err != nil {
 			return nil, err
 		}
 		if proto.Equal(f, old) {
-			return h.Function(name)
+			return fm.Function(name)
 		}
-		r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_PutFunction{PutFunction: &commandv1.PutFunction{Function: f, ExpectedIndex: old.GetIndex()}}})
+		r, err := fm.leader.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_PutFunction{
+			PutFunction: &commandv1.PutFunction{Function: f, ExpectedIndex: old.GetIndex()},
+		}})
 		switch {
 		case err != nil:
 			return nil, err
@@ -187,21 +208,21 @@ func (h *Herder) change(ctx context.Context, name string, create bool, edit func
 			return nil, r.Err
 		}
 		if f.Current != old.GetCurrent() {
-			h.revive(ctx, name)
+			fm.revive(ctx, name)
 		}
-		return h.Function(name)
+		return fm.Function(name)
 	}
 }
 
 // revive restarts the tasks that have failed: a version that could not be started may be the reason, and there is another one now.
-func (h *Herder) revive(ctx context.Context, function string) {
+func (fm *FunctionManager) revive(ctx context.Context, function string) {
 	var units []state.UnitID
-	h.cluster.eachTask(function, func(connector string, task int32, u unit) {
+	fm.cluster.eachTask(function, func(connector string, task int32, u unit) {
 		if u.state == "FAILED" {
 			units = append(units, state.UnitID{Connector: connector, Task: task})
 		}
 	})
-	_ = h.c.Restart(ctx, units) // they are tried again in any case, later
+	_ = fm.leader.Restart(ctx, units) // they are tried again in any case, later
 }
 
 // eachTask calls f with each task of each connector that uses a function.
@@ -329,8 +350,8 @@ func deref[T any](p *T) (v T) {
 }
 
 // Rollback makes a version the current one again; empty: the one before, or, while a canary is on, no more than that one's end.
-func (h *Herder) Rollback(ctx context.Context, name, to string) (*api.Function, error) {
-	return h.change(ctx, name, false, func(f *commandv1.Function) error { return goBack(f, to) })
+func (fm *FunctionManager) Rollback(ctx context.Context, name, to string) (*api.Function, error) {
+	return fm.change(ctx, name, false, func(f *commandv1.Function) error { return goBack(f, to) })
 }
 
 func goBack(f *commandv1.Function, to string) error {
@@ -372,36 +393,38 @@ func noVersion(f *commandv1.Function, version string) error {
 }
 
 // DeleteFunction deletes a function that no connector names.
-func (h *Herder) DeleteFunction(ctx context.Context, name string) error {
-	if _, err := h.cluster.function(name); err != nil {
+func (fm *FunctionManager) DeleteFunction(ctx context.Context, name string) error {
+	if _, err := fm.cluster.function(name); err != nil {
 		return err
 	}
-	r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_DeleteFunction{DeleteFunction: &commandv1.DeleteFunction{Name: name}}})
+	r, err := fm.leader.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_DeleteFunction{
+		DeleteFunction: &commandv1.DeleteFunction{Name: name},
+	}})
 	switch {
 	case err != nil:
 		return err
 	case errors.Is(r.Err, state.ErrFunctionUsed):
 		var users []string
-		h.c.View(func(s *state.State) { users = s.Users(name) })
+		fm.cluster.View(func(s *state.State) { users = s.Users(name) })
 		return fault.New(fault.Conflict, "Connectors use function %s: %s. Delete them first, or change their function.name", name, strings.Join(users, ", "))
 	case errors.Is(r.Err, state.ErrFunctionNotFound):
 		return fault.New(fault.NotFound, "Function %s is not deployed", name)
 	}
-	h.OutsideUsage.forget(name)
+	fm.outside.forget(name)
 	return r.Err
 }
 
 // Functions describes all functions.
-func (h *Herder) Functions() []*api.Function {
+func (fm *FunctionManager) Functions() []*api.Function {
 	var names []string
-	h.c.View(func(s *state.State) {
+	fm.cluster.View(func(s *state.State) {
 		for _, f := range s.Functions() {
 			names = append(names, f.Name)
 		}
 	})
 	out := []*api.Function{}
 	for _, name := range names {
-		if f, err := h.Function(name); err == nil {
+		if f, err := fm.Function(name); err == nil {
 			out = append(out, f)
 		}
 	}
@@ -409,8 +432,8 @@ func (h *Herder) Functions() []*api.Function {
 }
 
 // Function describes a function, and how the tasks that use it stand to it.
-func (h *Herder) Function(name string) (*api.Function, error) {
-	f, err := h.cluster.function(name)
+func (fm *FunctionManager) Function(name string) (*api.Function, error) {
+	f, err := fm.cluster.function(name)
 	if err != nil {
 		return nil, err
 	}
@@ -429,7 +452,7 @@ func (h *Herder) Function(name string) (*api.Function, error) {
 		out.Versions = append(out.Versions, d)
 	}
 	shadow, canary := report(f), newCanaryReporter(f)
-	out.Connectors = orEmpty(h.cluster.eachTask(name, func(connector string, task int32, u unit) {
+	out.Connectors = orEmpty(fm.cluster.eachTask(name, func(connector string, task int32, u unit) {
 		p := u.s.GetProgress()
 		s := p.GetFunctionState()
 		shadow.add(fmt.Sprintf("%s-%d", connector, task), s.GetShadow())
@@ -447,15 +470,15 @@ func (h *Herder) Function(name string) (*api.Function, error) {
 		out.Tasks = append(out.Tasks, t)
 	}))
 	out.Shadow, out.Canary = shadow.sum(), canary.sum()
-	h.addWork(out)
+	fm.addWork(out)
 	return out, nil
 }
 
 // UsersOf are the connectors that use a function.
-func (h *Herder) UsersOf(name string) (users []string, err error) {
-	if _, err := h.cluster.function(name); err != nil {
+func (fm *FunctionManager) UsersOf(name string) (users []string, err error) {
+	if _, err := fm.cluster.function(name); err != nil {
 		return nil, err
 	}
-	h.c.View(func(s *state.State) { users = s.Users(name) })
+	fm.cluster.View(func(s *state.State) { users = s.Users(name) })
 	return users, nil
 }

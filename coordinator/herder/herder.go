@@ -9,10 +9,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -49,6 +51,11 @@ type Cluster interface {
 	Group
 }
 
+// proposer is the part of Cluster that appends commands to the Raft log.
+type proposer interface {
+	Propose(ctx context.Context, c *commandv1.Command) (state.Result, error)
+}
+
 // Kafka is where connectors have their offsets.
 type Kafka struct {
 	// Config says how to talk to the brokers. No brokers: the cluster's.
@@ -67,6 +74,7 @@ type Herder struct {
 
 	*ComparisonRunner
 	*ConfigValidator
+	*FunctionManager
 	*SourcePreviewer
 	*StatusReader
 
@@ -110,9 +118,25 @@ func New(c Cluster, k Kafka) *Herder {
 	h.StatusReader = &StatusReader{
 		cluster: h.cluster, notices: h.notices, announced: h.ConfigValidator.announced, prover: h.ComparisonRunner.Prover,
 	}
+	h.FunctionManager = &FunctionManager{
+		cluster: h.cluster, leader: c, progress: h.StatusReader.Progress, outside: &h.OutsideUsage,
+	}
 	h.fingerprints = &fingerprints{cluster: h.cluster, kafka: h.kafka, results: h.ComparisonRunner.Results()}
 	h.pipelines = pipeline.NewService(pipelineCluster{h})
 	return h
+}
+
+// Run does the background work of the jobs while this node leads, until ctx ends.
+func (h *Herder) Run(ctx context.Context, log *slog.Logger) {
+	var others sync.WaitGroup
+	defer others.Wait()
+	others.Go(func() { h.renewStopped(ctx, log) })
+	others.Go(func() { h.keepHistory(ctx) })
+	others.Go(func() { h.keepEvents(ctx, log) })
+	others.Go(func() { h.keepChanges(ctx, log) })
+	others.Go(func() { h.fingerprints.run(ctx) })
+	others.Go(func() { h.ConfigValidator.followPlugins(ctx, log) })
+	h.FunctionManager.runFunctions(ctx)
 }
 
 func notFound(name string) error { return fault.New(fault.NotFound, "Connector %s not found", name) }

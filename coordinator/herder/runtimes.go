@@ -23,8 +23,8 @@ func (cv clusterView) lacksWorker(labels map[string]string) bool {
 }
 
 // checkRuntime refuses a version of a function that no live worker can run.
-func (h *Herder) checkRuntime(settings map[string]string) error {
-	if h.cluster.lacksWorker(runtimes.Needed(settings)) {
+func (fm *FunctionManager) checkRuntime(settings map[string]string) error {
+	if fm.cluster.lacksWorker(runtimes.Needed(settings)) {
 		return fault.New(fault.Invalid, "No live worker has the runtime %s: install it on a worker and restart that, "+
 			"or build the function again", settings[runtimes.Key])
 	}

@@ -20,8 +20,8 @@ const (
 )
 
 // Scale changes the number of a function's instances, and the caps of its calls.
-func (h *Herder) Scale(ctx context.Context, name string, in api.FunctionScale) (*api.Function, error) {
-	return h.change(ctx, name, false, func(f *commandv1.Function) error { return rescale(f, &in) })
+func (fm *FunctionManager) Scale(ctx context.Context, name string, in api.FunctionScale) (*api.Function, error) {
+	return fm.change(ctx, name, false, func(f *commandv1.Function) error { return rescale(f, &in) })
 }
 
 // rescale applies the fields that are set in a request.

@@ -3,10 +3,8 @@ package herder
 import (
 	"cmp"
 	"context"
-	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/millrace/millrace/coordinator/state"
@@ -36,8 +34,8 @@ func begin(f *commandv1.Function, version string, in *api.FunctionShadow) error 
 }
 
 // Shadow runs a version beside the current one, for comparison.
-func (h *Herder) Shadow(ctx context.Context, name string, in api.FunctionShadow) (*api.Function, error) {
-	return h.change(ctx, name, false, func(f *commandv1.Function) error {
+func (fm *FunctionManager) Shadow(ctx context.Context, name string, in api.FunctionShadow) (*api.Function, error) {
+	return fm.change(ctx, name, false, func(f *commandv1.Function) error {
 		switch {
 		case in.Version == "":
 			return fault.New(fault.Invalid, "Name the version to compare with the current version, %s", f.Current)
@@ -51,8 +49,8 @@ func (h *Herder) Shadow(ctx context.Context, name string, in api.FunctionShadow)
 }
 
 // EndShadow ends the comparison.
-func (h *Herder) EndShadow(ctx context.Context, name string) error {
-	_, err := h.change(ctx, name, false, func(f *commandv1.Function) error {
+func (fm *FunctionManager) EndShadow(ctx context.Context, name string) error {
+	_, err := fm.change(ctx, name, false, func(f *commandv1.Function) error {
 		f.Trial = nil
 		return nil
 	})
@@ -64,11 +62,11 @@ func noShadow(name string) error {
 }
 
 // Accept says that fields may differ.
-func (h *Herder) Accept(ctx context.Context, name string, fields []string) (*api.Function, error) {
+func (fm *FunctionManager) Accept(ctx context.Context, name string, fields []string) (*api.Function, error) {
 	if len(fields) == 0 || slices.Contains(fields, "") {
 		return nil, fault.New(fault.Invalid, "Name the fields that may differ, as the shadow's differences list them")
 	}
-	return h.change(ctx, name, false, func(f *commandv1.Function) error {
+	return fm.change(ctx, name, false, func(f *commandv1.Function) error {
 		if f.Trial == nil {
 			return noShadow(name)
 		}
@@ -80,12 +78,12 @@ func (h *Herder) Accept(ctx context.Context, name string, fields []string) (*api
 }
 
 // Promote makes the shadow, or the canary, the current version, if the gate lets it.
-func (h *Herder) Promote(ctx context.Context, name string) (*api.Function, error) {
-	seen, err := h.Function(name)
+func (fm *FunctionManager) Promote(ctx context.Context, name string) (*api.Function, error) {
+	seen, err := fm.Function(name)
 	if err != nil {
 		return nil, err
 	}
-	return h.change(ctx, name, false, func(f *commandv1.Function) error {
+	return fm.change(ctx, name, false, func(f *commandv1.Function) error {
 		if c := f.Canary; c.GetShare() > 0 {
 			if f.Gate > c.Shadowed && !slices.Contains(f.Before, c.Version) {
 				return fault.New(fault.Conflict, "The gate of function %s requires %d compared records, but version %s had only shadowed %d when it became the canary: roll it back and shadow it again (millrace function rollback %s)", name, f.Gate, c.Version, c.Shadowed, name)
@@ -120,16 +118,9 @@ func passGate(f *commandv1.Function, s *api.ShadowReport) (uint64, error) {
 // lookEvery is how often functions are looked at for what happens by itself.
 const lookEvery = time.Second
 
-// Run does what is due by itself while this node leads, until ctx ends. For functions: it promotes shadows, takes canaries back, and notes which version has worked.
-func (h *Herder) Run(ctx context.Context, log *slog.Logger) {
-	var others sync.WaitGroup
-	defer others.Wait()
-	others.Go(func() { h.renewStopped(ctx, log) })
-	others.Go(func() { h.keepHistory(ctx) })
-	others.Go(func() { h.keepEvents(ctx, log) })
-	others.Go(func() { h.keepChanges(ctx, log) })
-	others.Go(func() { h.fingerprints.run(ctx) })
-	others.Go(func() { h.ConfigValidator.followPlugins(ctx, log) })
+// runFunctions promotes shadows, takes canaries back, and notes which version has worked, until ctx
+// ends.
+func (fm *FunctionManager) runFunctions(ctx context.Context) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	for {
@@ -139,7 +130,7 @@ func (h *Herder) Run(ctx context.Context, log *slog.Logger) {
 		case <-tick.C:
 		}
 		var waiting []*commandv1.Function
-		h.c.View(func(s *state.State) {
+		fm.cluster.View(func(s *state.State) {
 			for _, f := range s.Functions() {
 				if f.Trial.GetPromoteAfter() > 0 || f.Canary.GetShare() > 0 || f.Worked != f.Current {
 					waiting = append(waiting, f)
@@ -147,32 +138,32 @@ func (h *Herder) Run(ctx context.Context, log *slog.Logger) {
 			}
 		})
 		for _, f := range waiting {
-			h.look(ctx, f)
+			fm.look(ctx, f)
 		}
 	}
 }
 
 // look does what is due for a function. What does not go through is done by another leader, or in the next second.
-func (h *Herder) look(ctx context.Context, f *commandv1.Function) {
+func (fm *FunctionManager) look(ctx context.Context, f *commandv1.Function) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	if f.Trial.GetPromoteAfter() > 0 {
-		h.promoteIfDue(ctx, f.Name)
+		fm.promoteIfDue(ctx, f.Name)
 	}
 	if f.Canary.GetShare() > 0 {
-		h.endIfWorse(ctx, f.Name)
+		fm.endIfWorse(ctx, f.Name)
 	}
 	if f.Worked != f.Current {
-		_, _ = h.change(ctx, f.Name, false, func(*commandv1.Function) error { return nil }) // which notes it
+		_, _ = fm.change(ctx, f.Name, false, func(*commandv1.Function) error { return nil }) // which notes it
 	}
 }
 
-func (h *Herder) promoteIfDue(ctx context.Context, name string) {
-	f, err := h.Function(name)
+func (fm *FunctionManager) promoteIfDue(ctx context.Context, name string) {
+	f, err := fm.Function(name)
 	if err != nil || f.Shadow == nil || f.Shadow.PromoteAfter == 0 || f.Shadow.Compared() < f.Shadow.PromoteAfter || len(f.Shadow.Unaccepted) > 0 || len(f.Shadow.Errors) > 0 {
 		return
 	}
-	_, _ = h.Promote(ctx, name)
+	_, _ = fm.Promote(ctx, name)
 }
 
 // reporter sums up what tasks say of a shadow.

@@ -192,7 +192,7 @@ func (h *Herder) run(in *api.TrialRun) (out *api.NodeRun, workers []string, err 
 		}
 		return out, workers, nil
 	}
-	f, err := h.Function(name)
+	f, err := h.FunctionManager.Function(name)
 	if err != nil {
 		return nil, nil, err
 	}

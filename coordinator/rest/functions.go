@@ -66,11 +66,11 @@ func functionRoutes() []route {
 }
 
 func functions(s *Server, _ *http.Request) (int, any, error) {
-	return http.StatusOK, s.opts.Herder.Functions(), nil
+	return http.StatusOK, s.opts.Herder.FunctionManager.Functions(), nil
 }
 
 func getFunction(s *Server, r *http.Request) (int, any, error) {
-	f, err := s.opts.Herder.Function(seg(r, 3))
+	f, err := s.opts.Herder.FunctionManager.Function(seg(r, 3))
 	return http.StatusOK, f, err
 }
 
@@ -79,12 +79,12 @@ func deploy(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	f, err := s.opts.Herder.Deploy(r.Context(), seg(r, 3), in)
+	f, err := s.opts.Herder.FunctionManager.Deploy(r.Context(), seg(r, 3), in)
 	return http.StatusOK, f, err
 }
 
 func deleteFunction(s *Server, r *http.Request) (int, any, error) {
-	return http.StatusNoContent, nil, s.opts.Herder.DeleteFunction(r.Context(), seg(r, 3))
+	return http.StatusNoContent, nil, s.opts.Herder.FunctionManager.DeleteFunction(r.Context(), seg(r, 3))
 }
 
 func scaleFunction(s *Server, r *http.Request) (int, any, error) {
@@ -92,7 +92,7 @@ func scaleFunction(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	f, err := s.opts.Herder.Scale(r.Context(), seg(r, 3), in)
+	f, err := s.opts.Herder.FunctionManager.Scale(r.Context(), seg(r, 3), in)
 	return http.StatusOK, f, err
 }
 
@@ -103,7 +103,7 @@ func rollback(s *Server, r *http.Request) (int, any, error) {
 			return 0, nil, err
 		}
 	}
-	f, err := s.opts.Herder.Rollback(r.Context(), seg(r, 3), in.Version)
+	f, err := s.opts.Herder.FunctionManager.Rollback(r.Context(), seg(r, 3), in.Version)
 	return http.StatusOK, f, err
 }
 
@@ -112,12 +112,12 @@ func shadow(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	f, err := s.opts.Herder.Shadow(r.Context(), seg(r, 3), in)
+	f, err := s.opts.Herder.FunctionManager.Shadow(r.Context(), seg(r, 3), in)
 	return http.StatusOK, f, err
 }
 
 func endShadow(s *Server, r *http.Request) (int, any, error) {
-	return http.StatusNoContent, nil, s.opts.Herder.EndShadow(r.Context(), seg(r, 3))
+	return http.StatusNoContent, nil, s.opts.Herder.FunctionManager.EndShadow(r.Context(), seg(r, 3))
 }
 
 func canary(s *Server, r *http.Request) (int, any, error) {
@@ -125,16 +125,16 @@ func canary(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	f, err := s.opts.Herder.Canary(r.Context(), seg(r, 3), in)
+	f, err := s.opts.Herder.FunctionManager.Canary(r.Context(), seg(r, 3), in)
 	return http.StatusOK, f, err
 }
 
 func endCanary(s *Server, r *http.Request) (int, any, error) {
-	return http.StatusNoContent, nil, s.opts.Herder.EndCanary(r.Context(), seg(r, 3))
+	return http.StatusNoContent, nil, s.opts.Herder.FunctionManager.EndCanary(r.Context(), seg(r, 3))
 }
 
 func promote(s *Server, r *http.Request) (int, any, error) {
-	f, err := s.opts.Herder.Promote(r.Context(), seg(r, 3))
+	f, err := s.opts.Herder.FunctionManager.Promote(r.Context(), seg(r, 3))
 	return http.StatusOK, f, err
 }
 
@@ -143,12 +143,12 @@ func accept(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	f, err := s.opts.Herder.Accept(r.Context(), seg(r, 3), in.Fields)
+	f, err := s.opts.Herder.FunctionManager.Accept(r.Context(), seg(r, 3), in.Fields)
 	return http.StatusOK, f, err
 }
 
 func codeInfo(s *Server, r *http.Request) (int, any, error) {
-	f, err := s.opts.Herder.OpenCode(r.Context(), seg(r, 3))
+	f, err := s.opts.Herder.FunctionManager.OpenCode(r.Context(), seg(r, 3))
 	if r.Context().Err() != nil {
 		return 0, nil, err
 	}
@@ -164,7 +164,7 @@ func codeContent(s *Server, w http.ResponseWriter, r *http.Request) {
 	if !s.onLeader(w, r) {
 		return
 	}
-	f, err := s.opts.Herder.OpenCode(r.Context(), seg(r, 3))
+	f, err := s.opts.Herder.FunctionManager.OpenCode(r.Context(), seg(r, 3))
 	if err != nil {
 		s.failed(w, r, err)
 		return
@@ -178,13 +178,13 @@ func codeContent(s *Server, w http.ResponseWriter, r *http.Request) {
 }
 
 func putCode(s *Server, r *http.Request) (int, any, error) {
-	return http.StatusNoContent, nil, s.opts.Herder.PutCode(r.Context(), seg(r, 3), r.Body)
+	return http.StatusNoContent, nil, s.opts.Herder.FunctionManager.PutCode(r.Context(), seg(r, 3), r.Body)
 }
 
 // functionLogs are the lines of the connectors that use a function, those that are about it.
 func functionLogs(s *Server, r *http.Request) (int, any, error) {
 	name := seg(r, 3)
-	users, err := s.opts.Herder.UsersOf(name)
+	users, err := s.opts.Herder.FunctionManager.UsersOf(name)
 	if err != nil {
 		return 0, nil, err
 	}

@@ -240,7 +240,7 @@ func (w *watched) functionRevision(h *herder.Herder) string {
 	if w.functionName == "" {
 		return ""
 	}
-	now, _ := h.Function(w.functionName) // nil if it does not exist, which is news, too
+	now, _ := h.FunctionManager.Function(w.functionName) // nil if it does not exist, which is news, too
 	if w.revisions.Function != "" && reflect.DeepEqual(now, w.function) {
 		return w.revisions.Function
 	}

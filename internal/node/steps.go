@@ -55,7 +55,7 @@ type stepUsage struct {
 
 // serveSteps answers a stepRuntime on the leader.
 func (n *node) serveSteps(l *remote.Link) {
-	callFunction.Answer(l, n.herder.Function)
+	callFunction.Answer(l, n.herder.FunctionManager.Function)
 	callStepRelay.Handle(l, n.relayStep)
 	callStepRun.Answer(l, func(keys map[string]string) (stepRun, error) {
 		run, workers, err := n.herder.StepRun(keys)
