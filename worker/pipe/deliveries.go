@@ -40,7 +40,7 @@ func (l *deliveryLister) list(d *runner.Deps, in []kafka.Fetched, out []Outcome)
 			}
 		}
 		if t := TransactionIn(m); t != nil {
-			entry.Table, entry.Transaction = tableOf(&t.Changes[0]), tableevent.TransactionOf(t.Changes[0].Headers)
+			entry.Table, entry.Transaction = t.Table, tableevent.TransactionOf(t.Changes[0].Headers)
 			entry.Key = "transaction " + entry.Transaction
 		} else if o.Action != Fail {
 			l.listRows(d, m, entry, hasFailed)

@@ -14,6 +14,8 @@ type TransactionLimits struct{ Changes, Bytes int }
 // SourceTransaction has the selected changes of one transaction. It reaches the function as the draft
 // of a single message, so that no retry, batch or instance can divide it. It never changes.
 type SourceTransaction struct {
+	// Table is the first of its tables, by which the status and a skip name it.
+	Table string
 	// Changes are in their tables' own topics.
 	Changes []kafka.Fetched
 	Order   dispatch.Order

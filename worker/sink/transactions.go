@@ -289,7 +289,7 @@ func (f *transactionFlow) startCalls(ctx context.Context) error {
 	}
 	msgs := make([]kafka.Fetched, len(next))
 	for i, t := range next {
-		msgs[i] = (&pipe.SourceTransaction{Changes: t.Changes, Order: t.Order}).Message(t.Stream)
+		msgs[i] = (&pipe.SourceTransaction{Table: t.Tables[0], Changes: t.Changes, Order: t.Order}).Message(t.Stream)
 	}
 	f.called = append(f.called, next...)
 	return window.Add(ctx, msgs)
