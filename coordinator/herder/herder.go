@@ -75,6 +75,7 @@ type Herder struct {
 	*ComparisonRunner
 	*ConfigValidator
 	*FunctionManager
+	*OffsetManager
 	*SourcePreviewer
 	*StatusReader
 
@@ -121,8 +122,12 @@ func New(c Cluster, k Kafka) *Herder {
 	h.FunctionManager = &FunctionManager{
 		cluster: h.cluster, leader: c, progress: h.StatusReader.Progress, outside: &h.OutsideUsage,
 	}
+	h.OffsetManager = &OffsetManager{
+		cluster: h.cluster, leader: c, kafka: h.kafka, optional: h.optional, notices: h.notices, claims: h.claims,
+	}
 	h.fingerprints = &fingerprints{cluster: h.cluster, kafka: h.kafka, results: h.ComparisonRunner.Results()}
 	h.pipelines = pipeline.NewService(pipelineCluster{h})
+	h.OffsetManager.markSkipped = h.pipelines.Rollout.MarkSkipped
 	return h
 }
 
@@ -130,7 +135,7 @@ func New(c Cluster, k Kafka) *Herder {
 func (h *Herder) Run(ctx context.Context, log *slog.Logger) {
 	var others sync.WaitGroup
 	defer others.Wait()
-	others.Go(func() { h.renewStopped(ctx, log) })
+	others.Go(func() { h.OffsetManager.renewStopped(ctx, log) })
 	others.Go(func() { h.keepHistory(ctx) })
 	others.Go(func() { h.keepEvents(ctx, log) })
 	others.Go(func() { h.keepChanges(ctx, log) })

@@ -100,17 +100,35 @@ func (ka *kafkaAccess) storedBy(c *state.Connector) (*offsetStore, error) {
 	return out, nil
 }
 
+// offsetLeader is the part of Cluster that a change of offsets needs.
+type offsetLeader interface {
+	proposer
+	Running(connector string) bool
+}
+
+// OffsetManager reads, changes and renews the offsets of connectors.
+type OffsetManager struct {
+	cluster  clusterView
+	leader   offsetLeader
+	kafka    *kafkaAccess
+	optional optionalCluster
+	notices  *connectorNotices
+	claims   *claims
+	// markSkipped notes in a pipeline that one of its connectors skips records.
+	markSkipped func(ctx context.Context, pipeline, connector string) error
+}
+
 // Offsets returns what a connector has stored of its progress. For a stopped connector it first waits up to stopLimit
 // for its tasks to end. They may still commit after the status has stopped listing them.
-func (h *Herder) Offsets(ctx context.Context, name string) (*api.Offsets, error) {
-	c, err := h.cluster.connector(name)
+func (om *OffsetManager) Offsets(ctx context.Context, name string) (*api.Offsets, error) {
+	c, err := om.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := h.waitEnded(ctx, name); err != nil {
+	if _, err := om.waitEnded(ctx, name); err != nil {
 		return nil, err
 	}
-	s, err := h.kafka.storedBy(c)
+	s, err := om.kafka.storedBy(c)
 	if err != nil {
 		return nil, err
 	}
@@ -140,26 +158,26 @@ func (h *Herder) Offsets(ctx context.Context, name string) (*api.Offsets, error)
 }
 
 // stopped claims a connector for a change of its offsets: it is stopped, none of its tasks runs any more, and it stays so until release.
-func (h *Herder) stopped(ctx context.Context, name string) (c *state.Connector, release func(), err error) {
-	if err := h.claims.forChange(ctx, name); err != nil {
+func (om *OffsetManager) stopped(ctx context.Context, name string) (c *state.Connector, release func(), err error) {
+	if err := om.claims.forChange(ctx, name); err != nil {
 		return nil, nil, err
 	}
-	release = func() { h.claims.release(name) }
-	if c, err = h.waitStopped(ctx, name); err != nil {
+	release = func() { om.claims.release(name) }
+	if c, err = om.waitStopped(ctx, name); err != nil {
 		release()
 	}
 	return c, release, err
 }
 
-func (h *Herder) waitStopped(ctx context.Context, name string) (*state.Connector, error) {
-	c, err := h.cluster.connector(name)
+func (om *OffsetManager) waitStopped(ctx context.Context, name string) (*state.Connector, error) {
+	c, err := om.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
 	if c.Target != commandv1.TargetState_TARGET_STATE_STOPPED {
 		return nil, fault.New(fault.Invalid, "Connectors must be in the STOPPED state before their offsets can be modified. This can be done for the specified connector by issuing a 'PUT' request to the '/connectors/%s/stop' endpoint", name)
 	}
-	ended, err := h.waitEnded(ctx, name)
+	ended, err := om.waitEnded(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -172,13 +190,13 @@ func (h *Herder) waitStopped(ctx context.Context, name string) (*state.Connector
 
 // waitEnded waits until a stopped connector has no tasks on any worker. It returns false after stopLimit, and at once
 // for a connector that is not stopped.
-func (h *Herder) waitEnded(ctx context.Context, name string) (bool, error) {
+func (om *OffsetManager) waitEnded(ctx context.Context, name string) (bool, error) {
 	for deadline := time.Now().Add(stopLimit); time.Now().Before(deadline); {
-		c, err := h.cluster.connector(name)
+		c, err := om.cluster.connector(name)
 		if err != nil || c.Target != commandv1.TargetState_TARGET_STATE_STOPPED {
 			return false, err
 		}
-		if !h.c.Running(name) {
+		if !om.leader.Running(name) {
 			return true, nil
 		}
 		select {
@@ -195,18 +213,18 @@ func (h *Herder) waitEnded(ctx context.Context, name string) (bool, error) {
 var RenewEvery = time.Hour
 
 // renewStopped is for those that have no tasks; tasks see to their offsets themselves, also while they fail.
-func (h *Herder) renewStopped(ctx context.Context, log *slog.Logger) {
+func (om *OffsetManager) renewStopped(ctx context.Context, log *slog.Logger) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(RenewEvery):
 		}
-		if i := h.c.Info(); i.GetLeaderId() != i.GetSelf().GetId() {
+		if i := om.cluster.Info(); i.GetLeaderId() != i.GetSelf().GetId() {
 			continue
 		}
 		var names []string
-		h.c.View(func(s *state.State) {
+		om.cluster.View(func(s *state.State) {
 			for _, c := range s.Connectors() {
 				if hasNoTasks(c) {
 					names = append(names, c.Name)
@@ -214,7 +232,7 @@ func (h *Herder) renewStopped(ctx context.Context, log *slog.Logger) {
 			}
 		})
 		for _, name := range names {
-			if err := h.renew(ctx, name); err != nil && ctx.Err() == nil {
+			if err := om.renew(ctx, name); err != nil && ctx.Err() == nil {
 				log.Warn("cannot renew the offsets of a connector that does not run; Kafka deletes them after offsets.retention.minutes", "connector", name, "err", err)
 			}
 		}
@@ -227,46 +245,46 @@ func hasNoTasks(c *state.Connector) bool {
 }
 
 // renew stores the offsets of a connector without tasks again, as they are.
-func (h *Herder) renew(ctx context.Context, name string) error {
-	if !h.claims.forRenewal(name) {
+func (om *OffsetManager) renew(ctx context.Context, name string) error {
+	if !om.claims.forRenewal(name) {
 		return nil // somebody is changing them
 	}
-	defer h.claims.release(name)
+	defer om.claims.release(name)
 	ctx, cancel := context.WithTimeout(ctx, offsetsLimit)
 	defer cancel()
-	c, err := h.cluster.connector(name)
-	if err != nil || c.Target == commandv1.TargetState_TARGET_STATE_STOPPED && h.c.Running(name) {
+	c, err := om.cluster.connector(name)
+	if err != nil || c.Target == commandv1.TargetState_TARGET_STATE_STOPPED && om.leader.Running(name) {
 		return nil // deleted, or its last tasks are ending
 	}
 	p, err := plugin(c.Config)
 	if err != nil || p.Kind == connectors.KindSource {
 		return err
 	}
-	s, err := h.kafka.storedBy(c)
+	s, err := om.kafka.storedBy(c)
 	if err != nil { // a secret of another system may be gone since it was stopped, and is not needed for this
-		k := h.kafka.brokers()
+		k := om.kafka.brokers()
 		s = &offsetStore{group: &offset.Group{Kafka: k, Name: k.Names.Group(name, c.Config[config.GroupOverride])}}
 	}
 	return s.group.Renew(ctx, func() bool {
-		now, err := h.cluster.connector(name)
+		now, err := om.cluster.connector(name)
 		return err == nil && hasNoTasks(now)
 	})
 }
 
 // AlterOffsets changes offsets of a stopped connector. Those of partitions that are not named stay.
-func (h *Herder) AlterOffsets(ctx context.Context, name string, in api.Offsets) error {
-	if err := h.noteSkip(ctx, name, &in); err != nil {
+func (om *OffsetManager) AlterOffsets(ctx context.Context, name string, in api.Offsets) error {
+	if err := om.noteSkip(ctx, name, &in); err != nil {
 		return err
 	}
-	err := h.alterOffsets(ctx, name, in)
+	err := om.alterOffsets(ctx, name, in)
 	if err == nil {
-		h.noteOffsets(ctx, name, in)
+		om.noteOffsets(ctx, name, in)
 	}
 	return err
 }
 
 // noteOffsets adds a change of offsets to the history; none: all were deleted.
-func (h *Herder) noteOffsets(ctx context.Context, name string, in api.Offsets) {
+func (om *OffsetManager) noteOffsets(ctx context.Context, name string, in api.Offsets) {
 	detail := "all deleted"
 	if len(in.Offsets) > 0 {
 		detail = text(map[string]any{"offsets": in.Offsets})
@@ -274,21 +292,23 @@ func (h *Herder) noteOffsets(ctx context.Context, name string, in api.Offsets) {
 	if runes := []rune(detail); len(runes) > 1000 {
 		detail = string(runes[:1000]) + "…"
 	}
-	h.optional.noteChange(ctx, &commandv1.NoteChange{Kind: commandv1.ChangeKind_CHANGE_KIND_OFFSETS, Name: name, Detail: detail})
+	om.optional.noteChange(ctx, &commandv1.NoteChange{
+		Kind: commandv1.ChangeKind_CHANGE_KIND_OFFSETS, Name: name, Detail: detail,
+	})
 }
 
-func (h *Herder) alterOffsets(ctx context.Context, name string, in api.Offsets) error {
+func (om *OffsetManager) alterOffsets(ctx context.Context, name string, in api.Offsets) error {
 	if len(in.Offsets) == 0 {
 		return fault.New(fault.Invalid, "Partitions / offsets need to be provided for an alter offsets request")
 	}
 	ctx, cancel := context.WithTimeout(ctx, offsetsLimit)
 	defer cancel()
-	c, release, err := h.stopped(ctx, name)
+	c, release, err := om.stopped(ctx, name)
 	if err != nil {
 		return err
 	}
 	defer release()
-	s, err := h.kafka.storedBy(c)
+	s, err := om.kafka.storedBy(c)
 	if err != nil {
 		return err
 	}
@@ -316,7 +336,7 @@ func (h *Herder) alterOffsets(ctx context.Context, name string, in api.Offsets) 
 		if !slices.ContainsFunc(list, func(o offset.Offset) bool { return o.Position == nil }) {
 			return nil
 		}
-		return h.void(ctx, s.plugin, &commandv1.VoidOffsets{Connector: name}) // it may have none now
+		return om.void(ctx, s.plugin, &commandv1.VoidOffsets{Connector: name}) // it may have none now
 	}
 	wanted, err := sinkOffsets(in)
 	if err == nil {
@@ -335,7 +355,7 @@ func (h *Herder) alterOffsets(ctx context.Context, name string, in api.Offsets) 
 	for tp := range wanted {
 		void.Partitions = append(void.Partitions, &commandv1.TopicPartition{Topic: tp.Topic, Partition: tp.Partition})
 	}
-	return h.void(ctx, s.plugin, void)
+	return om.void(ctx, s.plugin, void)
 }
 
 // tell passes a change of offsets to a connector that wants to know, before the change is stored.
@@ -355,31 +375,31 @@ func (s *offsetStore) tell(ctx context.Context, c *state.Connector, change api.O
 }
 
 // ResetOffsets forgets all offsets of a stopped connector.
-func (h *Herder) ResetOffsets(ctx context.Context, name string) error {
-	if err := h.noteSkip(ctx, name, nil); err != nil {
+func (om *OffsetManager) ResetOffsets(ctx context.Context, name string) error {
+	if err := om.noteSkip(ctx, name, nil); err != nil {
 		return err
 	}
-	err := h.resetOffsets(ctx, name)
+	err := om.resetOffsets(ctx, name)
 	if err == nil {
-		h.noteOffsets(ctx, name, api.Offsets{})
+		om.noteOffsets(ctx, name, api.Offsets{})
 	}
 	return err
 }
 
-func (h *Herder) resetOffsets(ctx context.Context, name string) error {
+func (om *OffsetManager) resetOffsets(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, offsetsLimit)
 	defer cancel()
-	c, release, err := h.stopped(ctx, name)
+	c, release, err := om.stopped(ctx, name)
 	if err != nil {
 		return err
 	}
 	defer release()
-	s, err := h.kafka.storedBy(c)
+	s, err := om.kafka.storedBy(c)
 	if err != nil {
 		return err
 	}
 	if s.plugin.AlterOffsets != nil {
-		all, err := h.Offsets(ctx, name)
+		all, err := om.Offsets(ctx, name)
 		if err != nil {
 			return err
 		}
@@ -394,24 +414,24 @@ func (h *Herder) resetOffsets(ctx context.Context, name string) error {
 		if err := s.source.Reset(ctx); err != nil {
 			return fault.New(fault.Internal, "Failed to reset offsets for source connector %s: %v", name, err)
 		}
-		h.notices.note(name, "")
-		return h.void(ctx, s.plugin, &commandv1.VoidOffsets{Connector: name})
+		om.notices.note(name, "")
+		return om.void(ctx, s.plugin, &commandv1.VoidOffsets{Connector: name})
 	}
 	if err := s.group.Reset(ctx); err != nil {
 		return fault.New(fault.Internal, "Failed to reset consumer group offsets for connector %s: %v", name, err)
 	}
-	h.notices.note(name, "")
-	return h.void(ctx, s.plugin, &commandv1.VoidOffsets{Connector: name})
+	om.notices.note(name, "")
+	return om.void(ctx, s.plugin, &commandv1.VoidOffsets{Connector: name})
 }
 
 // void makes what a sink keeps of its own offsets, at its target or in its notes, count no more. The group's are changed before: when this fails the sink goes on from
 // where it was, and the request can be repeated. Of a source it says that it may have no offsets any more.
-func (h *Herder) void(ctx context.Context, p *connectors.Plugin, v *commandv1.VoidOffsets) error {
+func (om *OffsetManager) void(ctx context.Context, p *connectors.Plugin, v *commandv1.VoidOffsets) error {
 	// A pipeline's step must know that a user has deleted its offsets, and not Kafka.
-	if p.Kind == connectors.KindTransform && h.cluster.pipelineOf(v.Connector) == "" {
+	if p.Kind == connectors.KindTransform && om.cluster.pipelineOf(v.Connector) == "" {
 		return nil
 	}
-	r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_VoidOffsets{VoidOffsets: v}})
+	r, err := om.leader.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_VoidOffsets{VoidOffsets: v}})
 	return errors.Join(err, r.Err)
 }
 

@@ -87,20 +87,20 @@ func (h *Herder) Skip(ctx context.Context, name string, in api.SkipRequest) (lis
 			err = fault.New(fault.Internal, "The offsets are changed, but connector %s is still stopped, because it could not resume: %v. Resume it yourself", name, resumed)
 		}
 	}()
-	return list, h.AlterOffsets(ctx, name, offsets)
+	return list, h.OffsetManager.AlterOffsets(ctx, name, offsets)
 }
 
 // PreviewOffsets tells what changing offsets would mean, or, when none are given, deleting them all.
-func (h *Herder) PreviewOffsets(ctx context.Context, name string, in api.Offsets) (*api.OffsetsPreview, error) {
-	c, err := h.cluster.connector(name)
+func (om *OffsetManager) PreviewOffsets(ctx context.Context, name string, in api.Offsets) (*api.OffsetsPreview, error) {
+	c, err := om.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
-	s, err := h.kafka.storedBy(c)
+	s, err := om.kafka.storedBy(c)
 	if err != nil {
 		return nil, err
 	}
-	now, err := h.Offsets(ctx, name)
+	now, err := om.Offsets(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -126,9 +126,9 @@ func (h *Herder) PreviewOffsets(ctx context.Context, name string, in api.Offsets
 		return out, nil
 	}
 	if s.source != nil {
-		return out, h.previewSource(s, out)
+		return out, om.previewSource(s, out)
 	}
-	return out, h.previewGroup(ctx, c, in, out)
+	return out, om.previewGroup(ctx, c, in, out)
 }
 
 // canonical is a JSON object as text: its keys are sorted, and numbers look alike however they were decoded.
@@ -143,7 +143,7 @@ func canonical(m map[string]any) string {
 	return string(b)
 }
 
-func (h *Herder) previewSource(s *offsetStore, out *api.OffsetsPreview) error {
+func (om *OffsetManager) previewSource(s *offsetStore, out *api.OffsetsPreview) error {
 	forgotten := 0
 	for _, m := range out.Moves {
 		if m.To == nil {
@@ -167,7 +167,9 @@ func (h *Herder) previewSource(s *offsetStore, out *api.OffsetsPreview) error {
 }
 
 // previewGroup counts the records that a sink or transform would process again or skip.
-func (h *Herder) previewGroup(ctx context.Context, c *state.Connector, in api.Offsets, out *api.OffsetsPreview) error {
+func (om *OffsetManager) previewGroup(
+	ctx context.Context, c *state.Connector, in api.Offsets, out *api.OffsetsPreview,
+) error {
 	if len(in.Offsets) > 0 {
 		if _, err := sinkOffsets(in); err != nil {
 			return err
@@ -177,7 +179,7 @@ func (h *Herder) previewGroup(ctx context.Context, c *state.Connector, in api.Of
 	if c.Config[config.OffsetReset] == "latest" {
 		at = kafka.Latest
 	}
-	admin, err := kafka.NewAdmin(ctx, h.kafka.brokers())
+	admin, err := kafka.NewAdmin(ctx, om.kafka.brokers())
 	if err != nil {
 		return err
 	}

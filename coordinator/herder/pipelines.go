@@ -291,7 +291,7 @@ func (c pipelineCluster) RestartFailed(ctx context.Context, name string) error {
 }
 
 func (c pipelineCluster) AwaitStop(ctx context.Context, name string) error {
-	ended, err := c.h.waitEnded(ctx, name)
+	ended, err := c.h.OffsetManager.waitEnded(ctx, name)
 	if err == nil && !ended {
 		return fault.New(fault.Unavailable, "The pipeline's part %s has not stopped within %v: repeat the request",
 			name, stopLimit)
@@ -368,7 +368,7 @@ func (c pipelineCluster) Rewind(ctx context.Context, connector string, offsets m
 			Offset:    map[string]any{"kafka_offset": offset},
 		})
 	}
-	return c.h.alterOffsets(ctx, connector, in)
+	return c.h.OffsetManager.alterOffsets(ctx, connector, in)
 }
 
 func (c pipelineCluster) StartAtEnd(ctx context.Context, connector, topic string) error {

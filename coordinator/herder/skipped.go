@@ -19,27 +19,27 @@ func (cv clusterView) pipelineOf(connector string) (name string) {
 
 // noteSkip marks a pipeline if a change of offsets makes its sink or step skip records. A nil
 // change deletes all offsets. It runs first, so that a crash cannot leave a gap without a mark.
-func (h *Herder) noteSkip(ctx context.Context, name string, change *api.Offsets) error {
-	pipeline := h.cluster.pipelineOf(name)
+func (om *OffsetManager) noteSkip(ctx context.Context, name string, change *api.Offsets) error {
+	pipeline := om.cluster.pipelineOf(name)
 	if pipeline == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, offsetsLimit)
 	defer cancel()
-	c, release, err := h.stopped(ctx, name)
+	c, release, err := om.stopped(ctx, name)
 	if err != nil {
 		return err
 	}
-	skips, err := h.wouldSkip(ctx, c, change)
+	skips, err := om.wouldSkip(ctx, c, change)
 	release() // storing the pipeline waits for the claims on its members
 	if err != nil || !skips {
 		return err
 	}
-	return h.pipelines.Rollout.MarkSkipped(ctx, pipeline, name)
+	return om.markSkipped(ctx, pipeline, name)
 }
 
-func (h *Herder) wouldSkip(ctx context.Context, c *state.Connector, change *api.Offsets) (bool, error) {
-	s, err := h.kafka.storedBy(c)
+func (om *OffsetManager) wouldSkip(ctx context.Context, c *state.Connector, change *api.Offsets) (bool, error) {
+	s, err := om.kafka.storedBy(c)
 	if err != nil || s.group == nil {
 		return false, err
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func getOffsets(s *Server, r *http.Request) (int, any, error) {
-	o, err := s.opts.Herder.Offsets(r.Context(), seg(r, 1))
+	o, err := s.opts.Herder.OffsetManager.Offsets(r.Context(), seg(r, 1))
 	return http.StatusOK, o, err
 }
 
@@ -17,12 +17,12 @@ func patchOffsets(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	err := s.opts.Herder.AlterOffsets(r.Context(), seg(r, 1), in)
+	err := s.opts.Herder.OffsetManager.AlterOffsets(r.Context(), seg(r, 1), in)
 	return http.StatusOK, api.Message{Message: "The offsets for this connector have been altered successfully"}, err
 }
 
 func deleteOffsets(s *Server, r *http.Request) (int, any, error) {
-	err := s.opts.Herder.ResetOffsets(r.Context(), seg(r, 1))
+	err := s.opts.Herder.OffsetManager.ResetOffsets(r.Context(), seg(r, 1))
 	return http.StatusOK, api.Message{Message: "The offsets for this connector have been reset successfully"}, err
 }
 

@@ -50,6 +50,6 @@ func previewOffsets(s *Server, r *http.Request) (int, any, error) {
 			return 0, nil, err
 		}
 	}
-	out, err := s.opts.Herder.PreviewOffsets(r.Context(), seg(r, 3), in)
+	out, err := s.opts.Herder.OffsetManager.PreviewOffsets(r.Context(), seg(r, 3), in)
 	return http.StatusOK, out, err
 }

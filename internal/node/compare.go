@@ -108,7 +108,7 @@ func (n *node) serveConnectors(l *remote.Link) {
 	h := n.herder
 	callConnector.Answer(l, h.Get)
 	callProgress.Answer(l, h.StatusReader.Progress)
-	callOffsets.Handle(l, h.Offsets)
+	callOffsets.Handle(l, h.OffsetManager.Offsets)
 	callSignal.Handle(l, func(ctx context.Context, s connectorSignal) (remote.None, error) {
 		return remote.None{}, h.Signal(ctx, s.Name, s.Signal)
 	})
