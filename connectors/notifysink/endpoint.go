@@ -79,7 +79,7 @@ func chatConfig(r connectors.TargetRequest) map[string]string {
 	return withTitle(c, r)
 }
 
-// withTitle leaves the operation out of a report's title. Each record with a key counts as an update.
+// withTitle leaves the operation out of a report's title. It is always an update.
 func withTitle(c map[string]string, r connectors.TargetRequest) map[string]string {
 	if r.Reports {
 		c[Title] = "{{table}}"

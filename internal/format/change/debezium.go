@@ -17,8 +17,8 @@ type DebeziumWriter struct {
 }
 
 // NewDebeziumWriter returns a writer that reads with a connector's converters. With withSchema, each
-// envelope has the members schema and payload. database is that of a PostgreSQL source, which Canal JSON
-// lacks, or empty.
+// envelope has the members schema and payload. database is that of a PostgreSQL source, which Canal
+// JSON lacks, or empty.
 func NewDebeziumWriter(config convert.Config, withSchema bool, database string) (*DebeziumWriter, error) {
 	codec, err := NewCodec(config)
 	if err != nil {

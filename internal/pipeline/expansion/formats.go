@@ -87,7 +87,7 @@ func (d *Blueprint) inheritSpelling(part string, c definition.Settings) {
 	}
 }
 
-// postgresDatabase returns the name of the database if all sources are PostgreSQL and share it, or "".
+// postgresDatabase returns the database's name if all sources are PostgreSQL and share it, or "".
 func (d *Blueprint) postgresDatabase() (name string) {
 	for i, s := range d.Sources {
 		if s.Endpoint.System != "postgres" || i > 0 && s.Address.Path != name {

@@ -133,7 +133,7 @@ func adviseOnFunction(p *stored.Pipeline, m stored.Member, problems []health.Pro
 	}
 }
 
-// suspectsOf reports whether a member's function gets a table, and whether another of its steps does.
+// suspectsOf reports whether a member's function gets a table, and whether a mapping does.
 // A problem does not tell which step has failed.
 func suspectsOf(p *stored.Pipeline, m stored.Member, table string) (function, other bool) {
 	_, function = m.TargetFunctionPrefix()

@@ -49,7 +49,9 @@ func TestQueueDelaysOnlyItsTables(t *testing.T) {
 func TestFailedMappingGetsNoAdviceOnFunction(t *testing.T) {
 	t.Parallel()
 	p := fixture.Healing(t, fixture.FileWith(`{function: f, tables: [a, b]}, {mapping: "row.x > 1", tables: [b, c]}`, ""))
-	for table, want := range map[string]string{"a": "function f has failed", "b": "If the failed step is step 1", "c": ""} {
+	for table, want := range map[string]string{
+		"a": "function f has failed", "b": "If the failed step is step 1", "c": "",
+	} {
 		problems := []health.Problem{{Code: connectors.CodeStepFails, Table: "public." + table}}
 		adviseOnFunction(p, p.End("db"), problems)
 		if fix := problems[0].Fix; !strings.Contains(fix, want) || want == "" && fix != "" {
