@@ -200,7 +200,9 @@ func (h *Herder) undoState(u *undoing, change *commandv1.Change, now *state.Conn
 		is, will := targetName(now.Target), targetName(change.StateBefore)
 		u.Text = append(u.Text, fmt.Sprintf("The connector's state changes from %s to %s.", is, will))
 		u.Diff = []api.KeyChange{{Key: "state", Old: &is, New: &will}}
-		u.run = func(ctx context.Context) error { return h.SetTarget(ctx, change.Name, change.StateBefore) }
+		u.run = func(ctx context.Context) error {
+			return h.ConnectorManager.SetTarget(ctx, change.Name, change.StateBefore)
+		}
 	}
 }
 
@@ -211,7 +213,7 @@ func (h *Herder) undoCreation(u *undoing, now *state.Connector) {
 	}
 	u.Action, u.Diff = "delete", config.Diff(now.Config, nil)
 	u.Text = append(u.Text, "The connector is deleted. Its topics and offsets stay.")
-	u.run = func(ctx context.Context) error { return h.Delete(ctx, now.Name) }
+	u.run = func(ctx context.Context) error { return h.ConnectorManager.Delete(ctx, now.Name) }
 }
 
 // putBack gives a connector an earlier config, or creates it again with one.
@@ -240,7 +242,7 @@ func (h *Herder) putBack(
 			u.Text = append(u.Text, "The connector has no stored offsets. It starts from the beginning, so records can be repeated.")
 		}
 		u.run = func(ctx context.Context) error {
-			_, err := h.Create(ctx, u.Name, wanted, targetName(target))
+			_, err := h.ConnectorManager.Create(ctx, u.Name, wanted, targetName(target))
 			return err
 		}
 		return

@@ -117,7 +117,7 @@ func (h *Herder) Restore(ctx context.Context, b *api.Backup, force bool) (*api.R
 	if err := h.kafka.Config.Names.Check(img.GetCluster().GetClusterId()); err != nil {
 		return nil, fault.New(fault.Conflict, "Restore the backup into a new cluster with the same name: %v", err)
 	}
-	if n := len(h.Names()); n > 0 && !force {
+	if n := len(h.ConnectorManager.Names()); n > 0 && !force {
 		return nil, fault.New(fault.Conflict, "The restore would replace the %d connectors of this cluster: use a new cluster, or set force", n)
 	}
 	notes, err := h.reconcileBackup(ctx, img)

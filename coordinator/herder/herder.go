@@ -74,6 +74,7 @@ type Herder struct {
 
 	*ComparisonRunner
 	*ConfigValidator
+	*ConnectorManager
 	*FunctionManager
 	*OffsetManager
 	*SourcePreviewer
@@ -125,9 +126,15 @@ func New(c Cluster, k Kafka) *Herder {
 	h.OffsetManager = &OffsetManager{
 		cluster: h.cluster, leader: c, kafka: h.kafka, optional: h.optional, notices: h.notices, claims: h.claims,
 	}
+	h.ConnectorManager = &ConnectorManager{
+		cluster: h.cluster, leader: c, validator: h.ConfigValidator, status: h.StatusReader, notices: h.notices,
+		claims: h.claims,
+	}
 	h.fingerprints = &fingerprints{cluster: h.cluster, kafka: h.kafka, results: h.ComparisonRunner.Results()}
 	h.pipelines = pipeline.NewService(pipelineCluster{h})
+	h.ConnectorManager.pipelines = h.pipelines
 	h.OffsetManager.markSkipped = h.pipelines.Rollout.MarkSkipped
+
 	return h
 }
 
@@ -325,8 +332,28 @@ var states = map[string]commandv1.TargetState{
 	"PAUSED": commandv1.TargetState_TARGET_STATE_PAUSED, "STOPPED": commandv1.TargetState_TARGET_STATE_STOPPED,
 }
 
+// connectorLeader is the part of Cluster that stores connectors and reaches their tasks.
+type connectorLeader interface {
+	proposer
+	Restart(ctx context.Context, units []state.UnitID) error
+	Signal(ctx context.Context, u state.UnitID, kind, data string) error
+}
+
+// ConnectorManager creates, changes, restarts and deletes connectors.
+type ConnectorManager struct {
+	cluster   clusterView
+	leader    connectorLeader
+	validator *ConfigValidator
+	status    *StatusReader
+	notices   *connectorNotices
+	claims    *claims
+	pipelines *pipeline.Service
+}
+
 // Create makes a connector.
-func (h *Herder) Create(ctx context.Context, name string, given map[string]string, initial string) (*api.ConnectorInfo, error) {
+func (cm *ConnectorManager) Create(
+	ctx context.Context, name string, given map[string]string, initial string,
+) (*api.ConnectorInfo, error) {
 	name = strings.TrimSpace(name)
 	target, ok := states[strings.ToUpper(initial)]
 	if !ok {
@@ -336,14 +363,13 @@ func (h *Herder) Create(ctx context.Context, name string, given map[string]strin
 	if err != nil {
 		return nil, err
 	}
-	earlier := h.notices.earlier(ctx, name, given)
-	if err := h.ConfigValidator.check(ctx, given); err != nil {
+	earlier := cm.notices.earlier(ctx, name, given)
+	if err := cm.validator.check(ctx, given); err != nil {
 		return nil, err
 	}
 	left := <-earlier
-	r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_PutConnector{PutConnector: &commandv1.PutConnector{
-		Name: name, Config: given, CreateOnly: true, InitialState: target,
-	}}})
+	put := &commandv1.PutConnector{Name: name, Config: given, CreateOnly: true, InitialState: target}
+	r, err := cm.leader.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_PutConnector{PutConnector: put}})
 	switch {
 	case err != nil:
 		return nil, err
@@ -352,7 +378,7 @@ func (h *Herder) Create(ctx context.Context, name string, given map[string]strin
 	case r.Err != nil:
 		return nil, refused(r.Err, given)
 	}
-	h.notices.note(name, left)
+	cm.notices.note(name, left)
 	return info(r.Connector), nil
 }
 
@@ -370,26 +396,30 @@ func named(name string, given map[string]string) (map[string]string, error) {
 }
 
 // Put creates a connector or replaces its config. created tells which.
-func (h *Herder) Put(ctx context.Context, name string, given map[string]string) (i *api.ConnectorInfo, created bool, err error) {
+func (cm *ConnectorManager) Put(
+	ctx context.Context, name string, given map[string]string,
+) (i *api.ConnectorInfo, created bool, err error) {
 	if given, err = named(name, given); err != nil {
 		return nil, false, err
 	}
-	_, getErr := h.Get(name)
+	_, getErr := cm.Get(name)
 	var earlier <-chan string
 	if getErr != nil {
-		earlier = h.notices.earlier(ctx, name, given)
+		earlier = cm.notices.earlier(ctx, name, given)
 	}
-	if err := h.ConfigValidator.check(ctx, given); err != nil {
+	if err := cm.validator.check(ctx, given); err != nil {
 		return nil, false, err
 	}
-	if err := h.claims.free(ctx, name); err != nil {
+	if err := cm.claims.free(ctx, name); err != nil {
 		return nil, false, err
 	}
 	left := ""
 	if earlier != nil {
 		left = <-earlier // before the connector stores offsets of its own
 	}
-	r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_PutConnector{PutConnector: &commandv1.PutConnector{Name: name, Config: given}}})
+	r, err := cm.leader.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_PutConnector{
+		PutConnector: &commandv1.PutConnector{Name: name, Config: given},
+	}})
 	if err != nil {
 		return nil, false, err
 	}
@@ -397,16 +427,18 @@ func (h *Herder) Put(ctx context.Context, name string, given map[string]string) 
 		return nil, false, refused(r.Err, given)
 	}
 	if getErr != nil {
-		h.notices.note(name, left)
+		cm.notices.note(name, left)
 	}
 	return info(r.Connector), getErr != nil, nil
 }
 
 // Patch merges changes into a connector's config; a nil value removes its key. A change that somebody else made meanwhile is kept: the
 // merge is done anew on top of it.
-func (h *Herder) Patch(ctx context.Context, name string, changes map[string]*string) (*api.ConnectorInfo, error) {
+func (cm *ConnectorManager) Patch(
+	ctx context.Context, name string, changes map[string]*string,
+) (*api.ConnectorInfo, error) {
 	for {
-		c, err := h.cluster.connector(name)
+		c, err := cm.cluster.connector(name)
 		if err != nil {
 			return nil, err
 		}
@@ -422,13 +454,12 @@ func (h *Herder) Patch(ctx context.Context, name string, changes map[string]*str
 			return nil, err
 		}
 		if _, noted := changes[config.Unfinished]; !noted || len(changes) > 1 { // a move must be able to note what it does while a database is away
-			if err := h.ConfigValidator.check(ctx, merged); err != nil {
+			if err := cm.validator.check(ctx, merged); err != nil {
 				return nil, err
 			}
 		}
-		r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_PutConnector{PutConnector: &commandv1.PutConnector{
-			Name: name, Config: merged, ExpectedConfigIndex: c.ConfigIndex,
-		}}})
+		put := &commandv1.PutConnector{Name: name, Config: merged, ExpectedConfigIndex: c.ConfigIndex}
+		r, err := cm.leader.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_PutConnector{PutConnector: put}})
 		switch {
 		case err != nil:
 			return nil, err
@@ -463,9 +494,9 @@ func (cv clusterView) connector(name string) (c *state.Connector, err error) {
 }
 
 // Names lists the connectors, sorted.
-func (h *Herder) Names() []string {
+func (cm *ConnectorManager) Names() []string {
 	out := []string{}
-	h.c.View(func(s *state.State) {
+	cm.cluster.View(func(s *state.State) {
 		for _, c := range s.Connectors() {
 			out = append(out, c.Name)
 		}
@@ -474,8 +505,8 @@ func (h *Herder) Names() []string {
 }
 
 // Get describes a connector.
-func (h *Herder) Get(name string) (*api.ConnectorInfo, error) {
-	c, err := h.cluster.connector(name)
+func (cm *ConnectorManager) Get(name string) (*api.ConnectorInfo, error) {
+	c, err := cm.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
@@ -503,8 +534,8 @@ func typeOf(c *state.Connector) string {
 }
 
 // Tasks returns a connector's tasks with their configs.
-func (h *Herder) Tasks(name string) ([]api.TaskInfo, error) {
-	c, err := h.cluster.connector(name)
+func (cm *ConnectorManager) Tasks(name string) ([]api.TaskInfo, error) {
+	c, err := cm.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
@@ -695,15 +726,15 @@ func (h *Herder) Events(name string) (*api.Events, error) {
 }
 
 // Expand describes all connectors, with what is asked for.
-func (h *Herder) Expand(withStatus, withInfo bool) map[string]api.Expanded {
+func (cm *ConnectorManager) Expand(withStatus, withInfo bool) map[string]api.Expanded {
 	out := map[string]api.Expanded{}
-	for _, name := range h.Names() {
+	for _, name := range cm.Names() {
 		var e api.Expanded
 		if withStatus {
-			e.Status, _ = h.StatusReader.Status(name)
+			e.Status, _ = cm.status.Status(name)
 		}
 		if withInfo {
-			e.Info, _ = h.Get(name)
+			e.Info, _ = cm.Get(name)
 		}
 		out[name] = e
 	}
@@ -711,23 +742,25 @@ func (h *Herder) Expand(withStatus, withInfo bool) map[string]api.Expanded {
 }
 
 // SetTarget pauses, resumes or stops.
-func (h *Herder) SetTarget(ctx context.Context, name string, t commandv1.TargetState) error {
-	if err := refuseAfterCutover(h.pipelines, name); err != nil && t == commandv1.TargetState_TARGET_STATE_RUNNING {
+func (cm *ConnectorManager) SetTarget(ctx context.Context, name string, t commandv1.TargetState) error {
+	if err := refuseAfterCutover(cm.pipelines, name); err != nil && t == commandv1.TargetState_TARGET_STATE_RUNNING {
 		return err
 	}
 	if t != commandv1.TargetState_TARGET_STATE_STOPPED {
-		if err := pipelineOf(h.pipelines, name).RefuseWhileChanging(); err != nil {
+		if err := pipelineOf(cm.pipelines, name).RefuseWhileChanging(); err != nil {
 			return err
 		}
 	}
-	return h.storeTarget(ctx, name, t)
+	return cm.storeTarget(ctx, name, t)
 }
 
-func (h *Herder) storeTarget(ctx context.Context, name string, t commandv1.TargetState) error {
-	if err := h.claims.free(ctx, name); err != nil {
+func (cm *ConnectorManager) storeTarget(ctx context.Context, name string, t commandv1.TargetState) error {
+	if err := cm.claims.free(ctx, name); err != nil {
 		return err
 	}
-	r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_SetTargetState{SetTargetState: &commandv1.SetTargetState{Name: name, State: t}}})
+	r, err := cm.leader.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_SetTargetState{
+		SetTargetState: &commandv1.SetTargetState{Name: name, State: t},
+	}})
 	if err == nil && errors.Is(r.Err, state.ErrConnectorNotFound) {
 		return fault.New(fault.NotFound, "Unknown connector %s", name)
 	}
@@ -735,28 +768,32 @@ func (h *Herder) storeTarget(ctx context.Context, name string, t commandv1.Targe
 }
 
 // Delete deletes a connector. Its topics, offsets and consumer group stay.
-func (h *Herder) Delete(ctx context.Context, name string) error {
-	if err := refuseMember(h.cluster, name); err != nil {
+func (cm *ConnectorManager) Delete(ctx context.Context, name string) error {
+	if err := refuseMember(cm.cluster, name); err != nil {
 		return err
 	}
-	if err := h.claims.free(ctx, name); err != nil {
+	if err := cm.claims.free(ctx, name); err != nil {
 		return err
 	}
-	r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_DeleteConnector{DeleteConnector: &commandv1.DeleteConnector{Name: name}}})
+	r, err := cm.leader.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_DeleteConnector{
+		DeleteConnector: &commandv1.DeleteConnector{Name: name},
+	}})
 	if err == nil && errors.Is(r.Err, state.ErrConnectorNotFound) {
 		return notFound(name)
 	}
-	h.notices.note(name, "")
+	cm.notices.note(name, "")
 	return errors.Join(err, r.Err)
 }
 
 // Restart restarts the connector, its tasks, or what of them has failed. It returns the status as it will be next.
-func (h *Herder) Restart(ctx context.Context, name string, includeTasks, onlyFailed bool) (*api.ConnectorStatus, error) {
-	c, err := h.cluster.connector(name)
+func (cm *ConnectorManager) Restart(
+	ctx context.Context, name string, includeTasks, onlyFailed bool,
+) (*api.ConnectorStatus, error) {
+	c, err := cm.cluster.connector(name)
 	if err != nil {
 		return nil, fault.New(fault.NotFound, "Unknown connector: %s", name)
 	}
-	status, err := h.StatusReader.Status(name)
+	status, err := cm.status.Status(name)
 	if err != nil {
 		return nil, err
 	}
@@ -773,11 +810,11 @@ func (h *Herder) Restart(ctx context.Context, name string, includeTasks, onlyFai
 			}
 		}
 	}
-	if err := h.c.Restart(ctx, units); err != nil {
+	if err := cm.leader.Restart(ctx, units); err != nil {
 		return nil, err
 	}
 	if !includeTasks && !onlyFailed {
-		if why := h.restarted(ctx, name, state.PlanningHalf); why != "" {
+		if why := cm.restarted(ctx, name, state.PlanningHalf); why != "" {
 			return nil, fault.New(fault.Internal, "Failed to start connector: %s: %s", name, why)
 		}
 	}
@@ -789,14 +826,14 @@ const startWait = time.Second
 
 // restarted waits a moment until a unit that was restarted has reported: Kafka Connect's clients look at the status next. It returns why the
 // unit can't start, if that is known so soon and does not pass by itself.
-func (h *Herder) restarted(ctx context.Context, name string, task int32) string {
+func (cm *ConnectorManager) restarted(ctx context.Context, name string, task int32) string {
 	reports, starts := time.Now().Add(5*time.Second), time.Now().Add(startWait)
 	for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
-		c, err := h.cluster.connector(name)
+		c, err := cm.cluster.connector(name)
 		if err != nil {
 			return ""
 		}
-		u := h.cluster.units(c)[task]
+		u := cm.cluster.units(c)[task]
 		switch {
 		case u.worker == "" || u.s == nil && time.Now().After(reports):
 			return ""
@@ -812,33 +849,33 @@ func (h *Herder) restarted(ctx context.Context, name string, task int32) string 
 }
 
 // RestartTask restarts one task.
-func (h *Herder) RestartTask(ctx context.Context, name string, task int32) error {
-	c, err := h.cluster.connector(name)
+func (cm *ConnectorManager) RestartTask(ctx context.Context, name string, task int32) error {
+	c, err := cm.cluster.connector(name)
 	if err != nil {
 		return fault.New(fault.NotFound, "Unknown connector: %s", name)
 	}
 	if task < 0 || int(task) >= len(c.TaskConfigs) {
 		return fault.New(fault.NotFound, "Unknown task: %s-%d", name, task)
 	}
-	if err := h.c.Restart(ctx, []state.UnitID{{Connector: name, Task: task}}); err != nil {
+	if err := cm.leader.Restart(ctx, []state.UnitID{{Connector: name, Task: task}}); err != nil {
 		return err
 	}
-	if why := h.restarted(ctx, name, task); why != "" {
+	if why := cm.restarted(ctx, name, task); why != "" {
 		return fault.New(fault.Internal, "Failed to start task: %s-%d: %s", name, task, why)
 	}
 	return nil
 }
 
 // Signal hands a signal to all tasks of a connector: {"type":"execute-snapshot","data":{…}}. It returns when they have taken it.
-func (h *Herder) Signal(ctx context.Context, name string, in api.Signal) error {
-	c, err := h.cluster.connector(name)
+func (cm *ConnectorManager) Signal(ctx context.Context, name string, in api.Signal) error {
+	c, err := cm.cluster.connector(name)
 	if err != nil {
 		return err
 	}
 	if in.Type == "" {
 		return fault.New(fault.Invalid, "The signal needs a type, such as execute-snapshot")
 	}
-	if err := refuseAfterCutover(h.pipelines, name); err != nil && in.Type != connectors.SyncSignal {
+	if err := refuseAfterCutover(cm.pipelines, name); err != nil && in.Type != connectors.SyncSignal {
 		return err
 	}
 	data := ""
@@ -855,7 +892,7 @@ func (h *Herder) Signal(ctx context.Context, name string, in api.Signal) error {
 		tasks = 1
 	}
 	for i := range tasks {
-		err := h.c.Signal(ctx, state.UnitID{Connector: name, Task: int32(i)}, in.Type, data)
+		err := cm.leader.Signal(ctx, state.UnitID{Connector: name, Task: int32(i)}, in.Type, data)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
 			return fault.New(fault.Unavailable, "Task %s-%d has not answered; it may still have received the signal", name, i)

@@ -16,14 +16,14 @@ import (
 )
 
 // RestartFailed restarts what has failed, of all connectors.
-func (h *Herder) RestartFailed(ctx context.Context) (*api.Restarted, error) {
+func (cm *ConnectorManager) RestartFailed(ctx context.Context) (*api.Restarted, error) {
 	var all []*state.Connector
-	h.c.View(func(s *state.State) { all = s.Connectors() })
+	cm.cluster.View(func(s *state.State) { all = s.Connectors() })
 	out := &api.Restarted{Connectors: []string{}}
 	var units []state.UnitID
 	for _, c := range all {
 		before := len(units)
-		for task, u := range h.cluster.units(c) {
+		for task, u := range cm.cluster.units(c) {
 			if u.state != "FAILED" {
 				continue
 			}
@@ -36,7 +36,7 @@ func (h *Herder) RestartFailed(ctx context.Context) (*api.Restarted, error) {
 			out.Connectors = append(out.Connectors, c.Name)
 		}
 	}
-	return out, h.c.Restart(ctx, units)
+	return out, cm.leader.Restart(ctx, units)
 }
 
 // resumeLimit is how long a connector that was stopped for a moment may take to be resumed.
@@ -77,13 +77,13 @@ func (h *Herder) Skip(ctx context.Context, name string, in api.SkipRequest) (lis
 			return nil, err
 		}
 	}
-	if err := h.SetTarget(ctx, name, commandv1.TargetState_TARGET_STATE_STOPPED); err != nil {
+	if err := h.ConnectorManager.SetTarget(ctx, name, commandv1.TargetState_TARGET_STATE_STOPPED); err != nil {
 		return nil, err
 	}
 	defer func() { // also when the client is gone: the connector must not stay stopped
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), resumeLimit)
 		defer cancel()
-		if resumed := h.SetTarget(bounded, name, c.Target); resumed != nil && err == nil {
+		if resumed := h.ConnectorManager.SetTarget(bounded, name, c.Target); resumed != nil && err == nil {
 			err = fault.New(fault.Internal, "The offsets are changed, but connector %s is still stopped, because it could not resume: %v. Resume it yourself", name, resumed)
 		}
 	}()

@@ -166,7 +166,7 @@ func (c pipelineCluster) Store(ctx context.Context, p *stored.Pipeline, detail s
 }
 
 func (c pipelineCluster) SetConnectorState(ctx context.Context, name string, target commandv1.TargetState) error {
-	return c.h.storeTarget(ctx, name, target)
+	return c.h.ConnectorManager.storeTarget(ctx, name, target)
 }
 
 func (c pipelineCluster) SetState(ctx context.Context, name string, target commandv1.TargetState) error {
@@ -220,7 +220,7 @@ func runningVersion(f *commandv1.Function) string {
 }
 
 func (c pipelineCluster) Stop(ctx context.Context, connector string) error {
-	return c.h.SetTarget(ctx, connector, commandv1.TargetState_TARGET_STATE_STOPPED)
+	return c.h.ConnectorManager.SetTarget(ctx, connector, commandv1.TargetState_TARGET_STATE_STOPPED)
 }
 
 func (c pipelineCluster) Delete(ctx context.Context, name string) error {
@@ -282,11 +282,11 @@ func (c pipelineCluster) Report(name string) stored.Report {
 }
 
 func (c pipelineCluster) Signal(ctx context.Context, name string, signal api.Signal) error {
-	return c.h.Signal(ctx, name, signal)
+	return c.h.ConnectorManager.Signal(ctx, name, signal)
 }
 
 func (c pipelineCluster) RestartFailed(ctx context.Context, name string) error {
-	_, err := c.h.Restart(ctx, name, true, true)
+	_, err := c.h.ConnectorManager.Restart(ctx, name, true, true)
 	return err
 }
 

@@ -41,7 +41,7 @@ func (h *Herder) writeDeadLetters(ctx context.Context, c *state.Connector, list 
 		letters = append(letters, deadLetterOf(m, c, s, queue))
 	}
 	if c.Config[config.DeadTopic] == "" {
-		if _, err := h.Patch(ctx, c.Name, map[string]*string{config.DeadTopic: &queue}); err != nil {
+		if _, err := h.ConnectorManager.Patch(ctx, c.Name, map[string]*string{config.DeadTopic: &queue}); err != nil {
 			return err
 		}
 	}

@@ -11,17 +11,19 @@ import (
 
 // Topics returns the topics that a connector's tasks have used since it was created or they were reset; none for a connector that is not
 // there, as in Kafka Connect.
-func (h *Herder) Topics(name string) map[string]api.Topics {
+func (cm *ConnectorManager) Topics(name string) map[string]api.Topics {
 	t := api.Topics{Topics: []string{}}
-	if c, err := h.cluster.connector(name); err == nil {
+	if c, err := cm.cluster.connector(name); err == nil {
 		t.Topics = append(t.Topics, c.Topics...)
 	}
 	return map[string]api.Topics{name: t}
 }
 
 // ResetTopics forgets them. That the connector is not there is no error, as in Kafka Connect.
-func (h *Herder) ResetTopics(ctx context.Context, name string) error {
-	r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_ResetTopics{ResetTopics: &commandv1.ResetTopics{Connector: name}}})
+func (cm *ConnectorManager) ResetTopics(ctx context.Context, name string) error {
+	r, err := cm.leader.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_ResetTopics{
+		ResetTopics: &commandv1.ResetTopics{Connector: name},
+	}})
 	if errors.Is(r.Err, state.ErrConnectorNotFound) {
 		return err
 	}

@@ -27,11 +27,11 @@ func deleteOffsets(s *Server, r *http.Request) (int, any, error) {
 }
 
 func topics(s *Server, r *http.Request) (int, any, error) {
-	return http.StatusOK, s.opts.Herder.Topics(seg(r, 1)), nil
+	return http.StatusOK, s.opts.Herder.ConnectorManager.Topics(seg(r, 1)), nil
 }
 
 func resetTopics(s *Server, r *http.Request) (int, any, error) {
-	return http.StatusAccepted, nil, s.opts.Herder.ResetTopics(r.Context(), seg(r, 1))
+	return http.StatusAccepted, nil, s.opts.Herder.ConnectorManager.ResetTopics(r.Context(), seg(r, 1))
 }
 
 // unsigned answers where Kafka Connect's workers send each other signed requests.

@@ -28,7 +28,7 @@ func operationRoutes() []route {
 }
 
 func restartFailed(s *Server, r *http.Request) (int, any, error) {
-	out, err := s.opts.Herder.RestartFailed(r.Context())
+	out, err := s.opts.Herder.ConnectorManager.RestartFailed(r.Context())
 	return http.StatusOK, out, err
 }
 

@@ -534,6 +534,6 @@ func scalars(in api.GivenConfig) (given map[string]string, nulls []string, err e
 
 func (s *Server) setTarget(t commandv1.TargetState, status int) handler {
 	return func(s *Server, r *http.Request) (int, any, error) {
-		return status, nil, s.opts.Herder.SetTarget(r.Context(), seg(r, 1), t)
+		return status, nil, s.opts.Herder.ConnectorManager.SetTarget(r.Context(), seg(r, 1), t)
 	}
 }

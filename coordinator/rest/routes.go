@@ -77,14 +77,14 @@ func validateWith(check validator, class string, r *http.Request) (int, any, err
 func list(s *Server, r *http.Request) (int, any, error) {
 	expand, given := r.URL.Query()["expand"]
 	if !given {
-		return http.StatusOK, keep(s.opts.Herder.Names(), seer(s.rights(r))), nil
+		return http.StatusOK, keep(s.opts.Herder.ConnectorManager.Names(), seer(s.rights(r))), nil
 	}
 	var withStatus, withInfo bool
 	for _, e := range expand {
 		withStatus = withStatus || e == "status"
 		withInfo = withInfo || e == "info"
 	}
-	return http.StatusOK, s.opts.Herder.Expand(withStatus, withInfo), nil
+	return http.StatusOK, s.opts.Herder.ConnectorManager.Expand(withStatus, withInfo), nil
 }
 
 func create(s *Server, r *http.Request) (int, any, error) {
@@ -99,21 +99,21 @@ func create(s *Server, r *http.Request) (int, any, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	i, err := s.opts.Herder.Create(r.Context(), in.Name, given, in.InitialState)
+	i, err := s.opts.Herder.ConnectorManager.Create(r.Context(), in.Name, given, in.InitialState)
 	return http.StatusCreated, i, err
 }
 
 func getConnector(s *Server, r *http.Request) (int, any, error) {
-	i, err := s.opts.Herder.Get(seg(r, 1))
+	i, err := s.opts.Herder.ConnectorManager.Get(seg(r, 1))
 	return http.StatusOK, i, err
 }
 
 func deleteConnector(s *Server, r *http.Request) (int, any, error) {
-	return http.StatusNoContent, nil, s.opts.Herder.Delete(r.Context(), seg(r, 1))
+	return http.StatusNoContent, nil, s.opts.Herder.ConnectorManager.Delete(r.Context(), seg(r, 1))
 }
 
 func getConfig(s *Server, r *http.Request) (int, any, error) {
-	i, err := s.opts.Herder.Get(seg(r, 1))
+	i, err := s.opts.Herder.ConnectorManager.Get(seg(r, 1))
 	if err != nil {
 		return 0, nil, err
 	}
@@ -132,7 +132,7 @@ func putConfig(s *Server, r *http.Request) (int, any, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	i, created, err := s.opts.Herder.Put(r.Context(), seg(r, 1), given)
+	i, created, err := s.opts.Herder.ConnectorManager.Put(r.Context(), seg(r, 1), given)
 	if created {
 		return http.StatusCreated, i, err
 	}
@@ -155,7 +155,7 @@ func patchConfig(s *Server, r *http.Request) (int, any, error) {
 	for k, v := range given {
 		changes[k] = &v
 	}
-	i, err := s.opts.Herder.Patch(r.Context(), seg(r, 1), changes)
+	i, err := s.opts.Herder.ConnectorManager.Patch(r.Context(), seg(r, 1), changes)
 	return http.StatusOK, i, err
 }
 
@@ -165,12 +165,12 @@ func status(s *Server, r *http.Request) (int, any, error) {
 }
 
 func tasks(s *Server, r *http.Request) (int, any, error) {
-	t, err := s.opts.Herder.Tasks(seg(r, 1))
+	t, err := s.opts.Herder.ConnectorManager.Tasks(seg(r, 1))
 	return http.StatusOK, t, err
 }
 
 func tasksConfig(s *Server, r *http.Request) (int, any, error) {
-	t, err := s.opts.Herder.Tasks(seg(r, 1))
+	t, err := s.opts.Herder.ConnectorManager.Tasks(seg(r, 1))
 	out := map[string]map[string]string{}
 	for _, x := range t {
 		out[x.ID.Connector+"-"+strconv.Itoa(int(x.ID.Task))] = x.Config
@@ -203,7 +203,7 @@ func restartTask(s *Server, r *http.Request) (int, any, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	return http.StatusNoContent, nil, s.opts.Herder.RestartTask(r.Context(), seg(r, 1), n)
+	return http.StatusNoContent, nil, s.opts.Herder.ConnectorManager.RestartTask(r.Context(), seg(r, 1), n)
 }
 
 // isTrue reads a boolean query parameter as Connect does: whatever is not true is false.
@@ -213,7 +213,7 @@ func isTrue(r *http.Request, name string) bool {
 
 func restart(s *Server, r *http.Request) (int, any, error) {
 	all, failed := isTrue(r, "includeTasks"), isTrue(r, "onlyFailed")
-	st, err := s.opts.Herder.Restart(r.Context(), seg(r, 1), all, failed)
+	st, err := s.opts.Herder.ConnectorManager.Restart(r.Context(), seg(r, 1), all, failed)
 	if !all && !failed {
 		return http.StatusNoContent, nil, err
 	}
@@ -240,5 +240,5 @@ func signal(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	return http.StatusAccepted, nil, s.opts.Herder.Signal(r.Context(), seg(r, 3), in)
+	return http.StatusAccepted, nil, s.opts.Herder.ConnectorManager.Signal(r.Context(), seg(r, 3), in)
 }

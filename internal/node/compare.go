@@ -48,7 +48,7 @@ type comparisonEvent struct {
 func (n *node) compare(ctx context.Context, in api.CompareTables, tell herder.ComparisonEvents) error {
 	request := remote.Request{Key: in.Source + " to " + in.Sink, Patience: remote.UserPatience}
 	for _, name := range []string{in.Source, in.Sink} {
-		info, err := n.herder.Get(name)
+		info, err := n.herder.ConnectorManager.Get(name)
 		if err != nil {
 			return err
 		}
@@ -106,11 +106,11 @@ func (r *eventRelay) pass(e comparisonEvent) (remote.None, error) {
 // serveConnectors answers leaderConnectors.
 func (n *node) serveConnectors(l *remote.Link) {
 	h := n.herder
-	callConnector.Answer(l, h.Get)
+	callConnector.Answer(l, h.ConnectorManager.Get)
 	callProgress.Answer(l, h.StatusReader.Progress)
 	callOffsets.Handle(l, h.OffsetManager.Offsets)
 	callSignal.Handle(l, func(ctx context.Context, s connectorSignal) (remote.None, error) {
-		return remote.None{}, h.Signal(ctx, s.Name, s.Signal)
+		return remote.None{}, h.ConnectorManager.Signal(ctx, s.Name, s.Signal)
 	})
 	callPermit.Handle(l, func(ctx context.Context, _ remote.None) (remote.None, error) {
 		if !n.leads() {
@@ -119,9 +119,9 @@ func (n *node) serveConnectors(l *remote.Link) {
 		return remote.None{}, ctx.Err()
 	})
 	callConnectors.Answer(l, func(remote.None) (list []connectorcheck.Connector, _ error) {
-		for _, name := range h.Names() {
-			if info, err := h.Get(name); err == nil { // else deleted meanwhile
-				topics := h.Topics(name)[name].Topics
+		for _, name := range h.ConnectorManager.Names() {
+			if info, err := h.ConnectorManager.Get(name); err == nil { // else deleted meanwhile
+				topics := h.ConnectorManager.Topics(name)[name].Topics
 				list = append(list, connectorcheck.Connector{Name: name, Config: info.Config, Topics: topics})
 			}
 		}

@@ -25,12 +25,13 @@ func (n *node) setUpComparisons() func(context.Context) {
 	}
 	s := pipelinecheck.New(pipelinecheck.Cluster{
 		Pipelines: pipelines.Live.All, Pause: pipelines.Rollout.Pause, Progress: h.StatusReader.BriefProgress,
-		Signal: h.Signal, Node: n.id, Workers: n.jobs, Status: pipelines.Monitor.Status,
+		Signal: h.ConnectorManager.Signal, Node: n.id, Workers: n.jobs, Status: pipelines.Monitor.Status,
 		MarkCutover: pipelines.Cutovers.MarkCutover, Store: results.Put, Log: log, Draft: pipelines.Planner.Draft,
-		Kafka: pipelines.Live.Kafka, StopConnector: pipelines.Cutovers.StopConnector, SetState: h.SetTarget,
+		Kafka: pipelines.Live.Kafka, StopConnector: pipelines.Cutovers.StopConnector,
 		PlanReverse: pipelines.Cutovers.PlanReverse, Pipeline: pipelines.Live.Get, Supervisor: pipelines.Live.Supervisor,
 		NewToken: pipelines.Live.NewToken, Findings: pipelines.Monitor.Findings,
 		ReportSchema: pipelines.Cutovers.ReportSchema,
+		SetState:     h.ConnectorManager.SetTarget,
 		AskSink:      pipelines.Operations.AskSink,
 	})
 	h.Comparer, pipelines.Live.Proofs = n.compare, s.Proofs
