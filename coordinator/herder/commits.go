@@ -30,7 +30,7 @@ type commit struct {
 
 // commits looks the records of hops up in the ledgers of their writers. What is not found there is missing in the
 // answer.
-func (h *Herder) commits(ctx context.Context, w wired, hops []*hop) map[api.Place]commit {
+func (kf *KeyFollower) commits(ctx context.Context, w wired, hops []*hop) map[api.Place]commit {
 	ctx, cancel := context.WithTimeout(ctx, ledgerTime)
 	defer cancel()
 	out := map[api.Place]commit{}
@@ -51,14 +51,16 @@ func (h *Herder) commits(ctx context.Context, w wired, hops []*hop) map[api.Plac
 		}
 	}
 	for name, records := range wanted {
-		h.lookUp(ctx, w, name, records, out)
+		kf.lookUp(ctx, w, name, records, out)
 	}
 	return out
 }
 
 // lookUp reads a connector's ledger from the oldest of the records on. Times are a help for people: an error leaves
 // them out.
-func (h *Herder) lookUp(ctx context.Context, w wired, name string, records []*kafka.Fetched, out map[api.Place]commit) {
+func (kf *KeyFollower) lookUp(
+	ctx context.Context, w wired, name string, records []*kafka.Fetched, out map[api.Place]commit,
+) {
 	c := w.connector(name)
 	if c == nil {
 		return
@@ -71,7 +73,7 @@ func (h *Herder) lookUp(ctx context.Context, w wired, name string, records []*ka
 	if !config.KeepsLedger(p, v) {
 		return
 	}
-	k := h.kafka.brokers()
+	k := kf.kafka.brokers()
 	a, err := kafka.NewAdmin(ctx, k)
 	if err != nil {
 		return

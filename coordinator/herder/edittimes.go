@@ -16,14 +16,14 @@ const switchTimeMax = 10 * time.Minute
 
 // EditTimes implements stored.Cluster.
 func (c pipelineCluster) EditTimes(name string) stored.EditTimes {
-	connector, err := c.h.cluster.connector(name)
+	connector, err := c.cluster.connector(name)
 	if err != nil {
 		return stored.EditTimes{}
 	}
 	var history changeLog
 	var owner string
 	var f *commandv1.Function
-	c.h.c.View(func(s *state.State) {
+	c.cluster.View(func(s *state.State) {
 		function, _ := state.FunctionOf(connector.Config)
 		f, _ = s.Function(function)
 		history, owner = s.History(), s.PipelineOf(name)
@@ -31,8 +31,8 @@ func (c pipelineCluster) EditTimes(name string) stored.EditTimes {
 	times := stored.EditTimes{CreatedMS: connector.CreatedMS, ConfigMS: history.configTime(owner, connector)}
 	if len(f.GetVersions()) > 1 {
 		tasks := 0
-		c.h.cluster.eachTask(f.Name, func(string, int32, unit) { tasks++ })
-		last, units := deployment{f, history.deployTime(f), tasks}, c.h.cluster.units(connector)
+		c.cluster.eachTask(f.Name, func(string, int32, unit) { tasks++ })
+		last, units := deployment{f, history.deployTime(f), tasks}, c.cluster.units(connector)
 		for task := range max(1, len(connector.TaskConfigs)) { // a stopped connector has no tasks
 			reported := units[int32(task)].s.GetProgress().GetFunctionState()
 			times.FunctionMS = max(times.FunctionMS, last.switchTime(reported, connector.CreatedMS, time.Now()))

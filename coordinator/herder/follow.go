@@ -47,10 +47,18 @@ type TrailQuery struct {
 	Quick bool
 }
 
+// KeyFollower follows the records of one key through topics and connectors to their targets.
+type KeyFollower struct {
+	cluster clusterView
+	kafka   *kafkaAccess
+	topics  *TopicReader
+	status  *StatusReader
+}
+
 // Follow finds the records of a key in all topics of the pipeline that a topic belongs to, and its row in the targets
 // of sinks that can be asked.
-func (h *Herder) Follow(ctx context.Context, topic string, in TrailQuery, all bool) (*api.Trail, error) {
-	w, key := h.cluster.wired(), in.Key
+func (kf *KeyFollower) Follow(ctx context.Context, topic string, in TrailQuery, all bool) (*api.Trail, error) {
+	w, key := kf.cluster.wired(), in.Key
 	if key == "" {
 		return nil, fault.New(fault.Invalid, "key is missing: the key of a record, or the primary key of a row")
 	}
@@ -59,7 +67,7 @@ func (h *Herder) Follow(ctx context.Context, topic string, in TrailQuery, all bo
 	}
 	ctx, cancel := context.WithTimeout(ctx, trailTime)
 	defer cancel()
-	leave, err := h.enter(ctx)
+	leave, err := kf.topics.enter(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +79,7 @@ func (h *Herder) Follow(ctx context.Context, topic string, in TrailQuery, all bo
 	g.SetLimit(searchAtOnce)
 	for _, x := range hops {
 		g.Go(func() error {
-			if err := h.search(search, w, x, in); err != nil {
+			if err := kf.search(search, w, x, in); err != nil {
 				if x.Topic == topic && fault.KindOf(err) != fault.Internal {
 					return err // what was asked for is wrong
 				}
@@ -83,7 +91,9 @@ func (h *Herder) Follow(ctx context.Context, topic string, in TrailQuery, all bo
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	out := &api.Trail{Key: key, Hops: []api.TrailHop{}, Steps: h.steps(ctx, w, hops), Rows: h.targets(ctx, w, hops, key)}
+	out := &api.Trail{
+		Key: key, Hops: []api.TrailHop{}, Steps: kf.steps(ctx, w, hops), Rows: kf.targets(ctx, w, hops, key),
+	}
 	for _, x := range hops {
 		out.Hops = append(out.Hops, x.TrailHop)
 	}
@@ -157,8 +167,8 @@ func (w wired) inputs(name string) (out []string) {
 }
 
 // search finds the newest records of a key in a topic.
-func (h *Herder) search(ctx context.Context, w wired, x *hop, in TrailQuery) error {
-	r, err := h.kafka.readingOf(w, x.Topic, "")
+func (kf *KeyFollower) search(ctx context.Context, w wired, x *hop, in TrailQuery) error {
+	r, err := kf.kafka.readingOf(w, x.Topic, "")
 	if err != nil {
 		return err
 	}
@@ -203,9 +213,9 @@ func (h *Herder) search(ctx context.Context, w wired, x *hop, in TrailQuery) err
 }
 
 // steps puts the records of all hops in the order of time.
-func (h *Herder) steps(ctx context.Context, w wired, hops []*hop) []api.TrailStep {
+func (kf *KeyFollower) steps(ctx context.Context, w wired, hops []*hop) []api.TrailStep {
 	out := []api.TrailStep{}
-	at := h.commits(ctx, w, hops)
+	at := kf.commits(ctx, w, hops)
 	for _, x := range hops {
 		for i, r := range x.shown {
 			s := api.TrailStep{Record: r, AtUnixMS: r.TimestampMS}
@@ -243,7 +253,7 @@ func (h *Herder) steps(ctx context.Context, w wired, hops []*hop) []api.TrailSte
 }
 
 // targets asks the sinks that read the hops for the row of the key.
-func (h *Herder) targets(ctx context.Context, w wired, hops []*hop, key string) []api.TargetRow {
+func (kf *KeyFollower) targets(ctx context.Context, w wired, hops []*hop, key string) []api.TargetRow {
 	out := []api.TargetRow{}
 	for _, x := range hops {
 		if len(x.found) == 0 || x.DeadLetters {
@@ -256,10 +266,10 @@ func (h *Herder) targets(ctx context.Context, w wired, hops []*hop, key string) 
 				continue
 			}
 			row := api.TargetRow{Connector: name, Fields: []api.FieldValue{}, Behind: -1}
-			if err := h.target(ctx, c, p, x.newest(), key, &row); err != nil {
+			if err := kf.target(ctx, c, p, x.newest(), key, &row); err != nil {
 				row.Error = config.NewRedactor(c.Config).Error(err).Error()
 			} else {
-				row.Error = h.rejection(w, hops, name, map[string]bool{})
+				row.Error = kf.rejection(w, hops, name, map[string]bool{})
 			}
 			out = append(out, row)
 		}
@@ -268,14 +278,14 @@ func (h *Herder) targets(ctx context.Context, w wired, hops []*hop, key string) 
 }
 
 // target reads the row that a record leads to, and how far the sink is from that record.
-func (h *Herder) target(ctx context.Context, c *state.Connector, p *connectors.Plugin, m kafka.Fetched, key string,
-	row *api.TargetRow,
+func (kf *KeyFollower) target(
+	ctx context.Context, c *state.Connector, p *connectors.Plugin, m kafka.Fetched, key string, row *api.TargetRow,
 ) error {
 	v, resolved, problems := config.Parse(config.Full(p), c.Config)
 	if len(problems) > 0 {
 		return fault.New(fault.Invalid, "the config of connector %s is not valid here: %s", c.Name, problems[0].Message)
 	}
-	if s, err := h.kafka.storedBy(c); err == nil && s.group != nil {
+	if s, err := kf.kafka.storedBy(c); err == nil && s.group != nil {
 		if list, err := s.group.Read(ctx); err == nil {
 			for _, o := range list {
 				if o.Topic == m.Topic && o.Partition == m.Partition {

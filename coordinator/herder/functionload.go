@@ -15,7 +15,7 @@ var metricOutsideRecords = obs.Counter("millrace_cluster_function_records_total"
 
 // FunctionScale implements pipeline.Cluster.
 func (c pipelineCluster) FunctionScale(name string) map[string]string {
-	return c.h.cluster.functionScale(name)
+	return c.cluster.functionScale(name)
 }
 
 func (cv clusterView) functionScale(name string) (scale map[string]string) {

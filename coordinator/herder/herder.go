@@ -75,10 +75,16 @@ type Herder struct {
 	*ComparisonRunner
 	*ConfigValidator
 	*ConnectorManager
+	*DeadLetterManager
 	*FunctionManager
+	*KeyFollower
 	*OffsetManager
+	*RecordSkipper
+	*RowTracer
 	*SourcePreviewer
 	*StatusReader
+	*TopicReader
+	*TrialRunner
 
 	c        Cluster
 	cluster  clusterView
@@ -87,13 +93,10 @@ type Herder struct {
 	notices  *connectorNotices
 	claims   *claims
 
-	// reads has room for requests that read topics.
-	reads           chan struct{}
 	history         history
 	functionHistory functionHistory
 	links           links
 	audited         audited
-	letters         letters
 
 	pipelines    *pipeline.Service
 	fingerprints *fingerprints
@@ -102,10 +105,8 @@ type Herder struct {
 // New makes a herder.
 func New(c Cluster, k Kafka) *Herder {
 	h := &Herder{
-		c:       c,
-		claims:  &claims{},
-		reads:   make(chan struct{}, readersMost),
-		letters: letters{queues: map[string]*counted{}},
+		c:      c,
+		claims: &claims{},
 	}
 	h.cluster = clusterView{c}
 	h.kafka = &kafkaAccess{Kafka: k, cluster: h.cluster}
@@ -131,10 +132,32 @@ func New(c Cluster, k Kafka) *Herder {
 		claims: h.claims,
 	}
 	h.fingerprints = &fingerprints{cluster: h.cluster, kafka: h.kafka, results: h.ComparisonRunner.Results()}
-	h.pipelines = pipeline.NewService(pipelineCluster{h})
+
+	// Pipelines consist of connectors, and changes of connectors must respect their pipelines.
+	members := pipelineCluster{
+		cluster: h.cluster, leader: c, kafka: h.kafka, connectors: h.ConnectorManager, offsets: h.OffsetManager,
+		status: h.StatusReader, validator: h.ConfigValidator, claims: h.claims, fingerprints: h.fingerprints,
+	}
+	h.pipelines = pipeline.NewService(members)
 	h.ConnectorManager.pipelines = h.pipelines
 	h.OffsetManager.markSkipped = h.pipelines.Rollout.MarkSkipped
 
+	h.TopicReader = &TopicReader{cluster: h.cluster, kafka: h.kafka, reads: make(chan struct{}, readersMost)}
+	h.DeadLetterManager = &DeadLetterManager{
+		cluster: h.cluster, kafka: h.kafka, topics: h.TopicReader, letters: letters{queues: map[string]*counted{}},
+	}
+	h.RecordSkipper = &RecordSkipper{
+		cluster: h.cluster, kafka: h.kafka, status: h.StatusReader, connectors: h.ConnectorManager,
+		offsets: h.OffsetManager, pipelines: h.pipelines,
+	}
+	h.KeyFollower = &KeyFollower{cluster: h.cluster, kafka: h.kafka, topics: h.TopicReader, status: h.StatusReader}
+	h.TrialRunner = &TrialRunner{
+		cluster: h.cluster, kafka: h.kafka, topics: h.TopicReader, function: h.FunctionManager.Function,
+		outside: &h.OutsideUsage,
+	}
+	h.RowTracer = &RowTracer{
+		leader: traceLeader{members, h.pipelines}, topics: h.TopicReader, prover: h.ComparisonRunner.Prover,
+	}
 	return h
 }
 

@@ -40,22 +40,31 @@ type counted struct {
 	out      api.DeadLetterQueue
 }
 
+// DeadLetterManager counts and replays dead letters.
+type DeadLetterManager struct {
+	cluster clusterView
+	kafka   *kafkaAccess
+	topics  *TopicReader
+
+	letters letters
+}
+
 // DeadLetters counts the letters of each queue by cause.
-func (h *Herder) DeadLetters(ctx context.Context) ([]api.DeadLetterQueue, error) {
-	w := h.cluster.wired()
+func (dm *DeadLetterManager) DeadLetters(ctx context.Context) ([]api.DeadLetterQueue, error) {
+	w := dm.cluster.wired()
 	ctx, cancel := context.WithTimeout(ctx, lettersTime)
 	defer cancel()
-	leave, err := h.enter(ctx)
+	leave, err := dm.topics.enter(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	h.letters.mu.Lock()
-	defer h.letters.mu.Unlock()
-	maps.DeleteFunc(h.letters.queues, func(topic string, _ *counted) bool { return len(w.dead[topic]) == 0 })
+	dm.letters.mu.Lock()
+	defer dm.letters.mu.Unlock()
+	maps.DeleteFunc(dm.letters.queues, func(topic string, _ *counted) bool { return len(w.dead[topic]) == 0 })
 	out := []api.DeadLetterQueue{}
 	for _, topic := range slices.Sorted(maps.Keys(w.dead)) {
-		q, err := h.count(ctx, w, topic)
+		q, err := dm.count(ctx, w, topic)
 		if err != nil {
 			q = api.DeadLetterQueue{Topic: topic, Causes: []api.DeadLetterCause{}, Error: err.Error()}
 		}
@@ -66,9 +75,9 @@ func (h *Herder) DeadLetters(ctx context.Context) ([]api.DeadLetterQueue, error)
 }
 
 // count reads what is new in a queue. The caller holds the lock.
-func (h *Herder) count(ctx context.Context, w wired, topic string) (api.DeadLetterQueue, error) {
+func (dm *DeadLetterManager) count(ctx context.Context, w wired, topic string) (api.DeadLetterQueue, error) {
 	empty := api.DeadLetterQueue{Topic: topic, Causes: []api.DeadLetterCause{}}
-	r, err := h.kafka.readingOf(w, topic, "")
+	r, err := dm.kafka.readingOf(w, topic, "")
 	if err != nil {
 		return empty, err
 	}
@@ -88,7 +97,7 @@ func (h *Herder) count(ctx context.Context, w wired, topic string) (api.DeadLett
 	if err != nil {
 		return empty, err
 	}
-	replayed, err := dlq.ReadReplayed(ctx, h.kafka.brokers(), h.kafka.OffsetsTopic, topic)
+	replayed, err := dlq.ReadReplayed(ctx, dm.kafka.brokers(), dm.kafka.OffsetsTopic, topic)
 	if err != nil {
 		return empty, err
 	}
@@ -96,10 +105,10 @@ func (h *Herder) count(ctx context.Context, w wired, topic string) (api.DeadLett
 	if err != nil {
 		return empty, fmt.Errorf("cannot read the replays of %s: %w", topic, err)
 	}
-	c := h.letters.queues[topic]
+	c := dm.letters.queues[topic]
 	if c == nil || c.replayed != string(note) || !maps.Equal(c.first, first) {
 		c = &counted{next: maps.Clone(first), first: first, replayed: string(note), out: empty}
-		h.letters.queues[topic] = c
+		dm.letters.queues[topic] = c
 	}
 	err = kafka.ReadRange(ctx, r.kafka, kafka.ConsumerOptions{MaxBytes: 4 << 20}, c.next, end,
 		func(m kafka.Fetched) error {
@@ -152,8 +161,10 @@ func (c *counted) add(l *dlq.Letter, replayed bool) {
 }
 
 // ReplayLetters writes letters of a queue back to their topics.
-func (h *Herder) ReplayLetters(ctx context.Context, topic string, in api.ReplayLetters) (*api.ReplayedLetters, error) {
-	w := h.cluster.wired()
+func (dm *DeadLetterManager) ReplayLetters(
+	ctx context.Context, topic string, in api.ReplayLetters,
+) (*api.ReplayedLetters, error) {
+	w := dm.cluster.wired()
 	if len(w.dead[topic]) == 0 {
 		return nil, fault.New(fault.NotFound, "No connector writes its dead letters to topic %s", topic)
 	}
@@ -165,11 +176,11 @@ func (h *Herder) ReplayLetters(ctx context.Context, topic string, in api.ReplayL
 	}
 	ctx, cancel := context.WithTimeout(ctx, replayTime)
 	defer cancel()
-	r, err := h.kafka.readingOf(w, topic, "")
+	r, err := dm.kafka.readingOf(w, topic, "")
 	if err != nil {
 		return nil, err
 	}
-	replayed, err := dlq.ReadReplayed(ctx, h.kafka.brokers(), h.kafka.OffsetsTopic, topic)
+	replayed, err := dlq.ReadReplayed(ctx, dm.kafka.brokers(), dm.kafka.OffsetsTopic, topic)
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +200,7 @@ func (h *Herder) ReplayLetters(ctx context.Context, topic string, in api.ReplayL
 		return nil, err
 	}
 	defer a.Close()
-	play := &dlq.Replay{Target: in.ToTopic, Dry: in.DryRun, Most: replayMost, Notes: h.kafka.OffsetsTopic}
+	play := &dlq.Replay{Target: in.ToTopic, Dry: in.DryRun, Most: replayMost, Notes: dm.kafka.OffsetsTopic}
 	if err := play.Run(ctx, r.kafka, a, &s); err != nil {
 		if n := play.Written.Load(); n > 0 { // these are noted, so that a further request leaves them out
 			return nil, fault.New(fault.Unavailable, "%d dead letters were replayed; send the request again for the others: %v", n, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
@@ -42,14 +43,26 @@ func (cm *ConnectorManager) RestartFailed(ctx context.Context) (*api.Restarted, 
 // resumeLimit is how long a connector that was stopped for a moment may take to be resumed.
 const resumeLimit = 10 * time.Second
 
+// RecordSkipper moves failed tasks past the records at which they have failed.
+type RecordSkipper struct {
+	cluster    clusterView
+	kafka      *kafkaAccess
+	status     *StatusReader
+	connectors *ConnectorManager
+	offsets    *OffsetManager
+	pipelines  *pipeline.Service
+}
+
 // Skip has tasks of a sink or transform continue after the record at which each has failed. All before it is done: a
 // task that fails at a record has seen to that.
-func (h *Herder) Skip(ctx context.Context, name string, in api.SkipRequest) (list []api.SkippedRecord, err error) {
-	c, err := h.cluster.connector(name)
+func (rs *RecordSkipper) Skip(
+	ctx context.Context, name string, in api.SkipRequest,
+) (list []api.SkippedRecord, err error) {
+	c, err := rs.cluster.connector(name)
 	if err != nil {
 		return nil, err
 	}
-	p, err := h.StatusReader.Progress(name)
+	p, err := rs.status.Progress(name)
 	if err != nil {
 		return nil, err
 	}
@@ -68,26 +81,26 @@ func (h *Herder) Skip(ctx context.Context, name string, in api.SkipRequest) (lis
 	if len(list) == 0 {
 		return nil, fault.New(fault.Conflict, "No task of connector %s has failed at a record of a topic", name)
 	}
-	if err := refuseAfterCutover(h.pipelines, name); err != nil { // the connector could not resume
+	if err := refuseAfterCutover(rs.pipelines, name); err != nil { // the connector could not resume
 		return nil, err
 	}
 	// The dead letters come first: a failure in between leaves a duplicate, and never a gap.
 	if in.DeadLetter {
-		if err := h.writeDeadLetters(ctx, c, list); err != nil {
+		if err := rs.writeDeadLetters(ctx, c, list); err != nil {
 			return nil, err
 		}
 	}
-	if err := h.ConnectorManager.SetTarget(ctx, name, commandv1.TargetState_TARGET_STATE_STOPPED); err != nil {
+	if err := rs.connectors.SetTarget(ctx, name, commandv1.TargetState_TARGET_STATE_STOPPED); err != nil {
 		return nil, err
 	}
 	defer func() { // also when the client is gone: the connector must not stay stopped
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), resumeLimit)
 		defer cancel()
-		if resumed := h.ConnectorManager.SetTarget(bounded, name, c.Target); resumed != nil && err == nil {
+		if resumed := rs.connectors.SetTarget(bounded, name, c.Target); resumed != nil && err == nil {
 			err = fault.New(fault.Internal, "The offsets are changed, but connector %s is still stopped, because it could not resume: %v. Resume it yourself", name, resumed)
 		}
 	}()
-	return list, h.OffsetManager.AlterOffsets(ctx, name, offsets)
+	return list, rs.offsets.AlterOffsets(ctx, name, offsets)
 }
 
 // PreviewOffsets tells what changing offsets would mean, or, when none are given, deleting them all.

@@ -92,22 +92,32 @@ func encodeSpec(p *stored.Pipeline) (string, error) {
 }
 
 // pipelineCluster implements stored.Cluster.
-type pipelineCluster struct{ h *Herder }
+type pipelineCluster struct {
+	cluster      clusterView
+	leader       proposer
+	kafka        *kafkaAccess
+	connectors   *ConnectorManager
+	offsets      *OffsetManager
+	status       *StatusReader
+	validator    *ConfigValidator
+	claims       *claims
+	fingerprints *fingerprints
+}
 
 func (c pipelineCluster) Load(name string) (list []*stored.Pipeline) {
-	c.h.c.View(func(s *state.State) { list = pipelinesOf(s, name) })
+	c.cluster.View(func(s *state.State) { list = pipelinesOf(s, name) })
 	return list
 }
 
 // Index returns the Raft index of the last command.
 func (c pipelineCluster) Index() (index uint64) {
-	c.h.c.View(func(s *state.State) { index = s.Index() })
+	c.cluster.View(func(s *state.State) { index = s.Index() })
 	return index
 }
 
 // Names lists the pipelines.
 func (c pipelineCluster) Names() (names []string) {
-	c.h.c.View(func(s *state.State) {
+	c.cluster.View(func(s *state.State) {
 		for _, p := range s.Pipelines() {
 			names = append(names, p.Name)
 		}
@@ -160,13 +170,13 @@ func (c pipelineCluster) Store(ctx context.Context, p *stored.Pipeline, detail s
 	}
 	err = c.propose(ctx, p.Spec.Name, &commandv1.Command{Kind: &commandv1.Command_PutPipeline{PutPipeline: put}})
 	if err == nil && p.Index > 0 { // a backup may have the former definition
-		c.h.fingerprints.await(ctx, p.Spec.Name)
+		c.fingerprints.await(ctx, p.Spec.Name)
 	}
 	return err
 }
 
 func (c pipelineCluster) SetConnectorState(ctx context.Context, name string, target commandv1.TargetState) error {
-	return c.h.ConnectorManager.storeTarget(ctx, name, target)
+	return c.connectors.storeTarget(ctx, name, target)
 }
 
 func (c pipelineCluster) SetState(ctx context.Context, name string, target commandv1.TargetState) error {
@@ -175,9 +185,9 @@ func (c pipelineCluster) SetState(ctx context.Context, name string, target comma
 }
 
 func (c pipelineCluster) Workers() (n int) {
-	nodes := c.h.c.Info().Nodes
+	nodes := c.cluster.Info().Nodes
 	for _, node := range nodes {
-		if node.Worker && c.h.c.WorkerAlive(node.Id) {
+		if node.Worker && c.cluster.WorkerAlive(node.Id) {
 			n++
 			if slices.ContainsFunc(nodes, func(o *clusterv1.NodeInfo) bool { return o.Alive && o.Version != node.Version }) {
 				return 1
@@ -197,13 +207,13 @@ func (c pipelineCluster) KnowsSpreading() bool { return c.allSpeak(spreadProtoco
 
 // allSpeak reports whether all live nodes know a protocol.
 func (c pipelineCluster) allSpeak(protocol int) bool {
-	return !slices.ContainsFunc(c.h.c.Info().Nodes, func(n *clusterv1.NodeInfo) bool {
+	return !slices.ContainsFunc(c.cluster.Info().Nodes, func(n *clusterv1.NodeInfo) bool {
 		return n.Alive && int(n.Protocol) < protocol
 	})
 }
 
 func (c pipelineCluster) FunctionVersion(name string) (version string) {
-	c.h.c.View(func(s *state.State) {
+	c.cluster.View(func(s *state.State) {
 		f, _ := s.Function(name)
 		version = runningVersion(f)
 	})
@@ -220,7 +230,7 @@ func runningVersion(f *commandv1.Function) string {
 }
 
 func (c pipelineCluster) Stop(ctx context.Context, connector string) error {
-	return c.h.ConnectorManager.SetTarget(ctx, connector, commandv1.TargetState_TARGET_STATE_STOPPED)
+	return c.connectors.SetTarget(ctx, connector, commandv1.TargetState_TARGET_STATE_STOPPED)
 }
 
 func (c pipelineCluster) Delete(ctx context.Context, name string) error {
@@ -232,12 +242,12 @@ func (c pipelineCluster) Delete(ctx context.Context, name string) error {
 func (c pipelineCluster) propose(ctx context.Context, name string, command *commandv1.Command) error {
 	for _, p := range c.Load(name) {
 		for _, m := range p.Members {
-			if err := c.h.claims.free(ctx, m.Name); err != nil {
+			if err := c.claims.free(ctx, m.Name); err != nil {
 				return err
 			}
 		}
 	}
-	result, err := c.h.c.Propose(ctx, command)
+	result, err := c.leader.Propose(ctx, command)
 	if err == nil && result.Err != nil {
 		return fault.New(fault.Conflict, "Cannot change pipeline %s: %v", name, result.Err)
 	}
@@ -262,36 +272,36 @@ func (c pipelineCluster) check(ctx context.Context, given map[string]string, off
 		return []configdef.Problem{{Message: err.Error()}}
 	}
 	request := pluginRequest{Config: given, Limit: max(p.ValidateTime, memberCheckTime), Offline: offline}
-	problems, _ := c.h.ConfigValidator.inspect(ctx, p, request)
-	return append(problems, c.h.ConfigValidator.noFunction(p, given)...)
+	problems, _ := c.validator.inspect(ctx, p, request)
+	return append(problems, c.validator.noFunction(p, given)...)
 }
 
 func (c pipelineCluster) Report(name string) stored.Report {
-	connector, err := c.h.cluster.connector(name)
+	connector, err := c.cluster.connector(name)
 	if err != nil {
 		return stored.Report{}
 	}
-	units := c.h.cluster.units(connector)
-	tasks := c.h.StatusReader.taskProgress(connector, units)
+	units := c.cluster.units(connector)
+	tasks := c.status.taskProgress(connector, units)
 	outdated := func(t api.TaskProgress) bool { return t.Epoch < connector.Generation }
 	return stored.Report{
-		Tasks: tasks, Problems: c.h.StatusReader.judge(connector, units),
+		Tasks: tasks, Problems: c.status.judge(connector, units),
 		Current: connector.PlannedIndex == connector.ConfigIndex && len(tasks) > 0 &&
 			!slices.ContainsFunc(tasks, outdated),
 	}
 }
 
 func (c pipelineCluster) Signal(ctx context.Context, name string, signal api.Signal) error {
-	return c.h.ConnectorManager.Signal(ctx, name, signal)
+	return c.connectors.Signal(ctx, name, signal)
 }
 
 func (c pipelineCluster) RestartFailed(ctx context.Context, name string) error {
-	_, err := c.h.ConnectorManager.Restart(ctx, name, true, true)
+	_, err := c.connectors.Restart(ctx, name, true, true)
 	return err
 }
 
 func (c pipelineCluster) AwaitStop(ctx context.Context, name string) error {
-	ended, err := c.h.OffsetManager.waitEnded(ctx, name)
+	ended, err := c.offsets.waitEnded(ctx, name)
 	if err == nil && !ended {
 		return fault.New(fault.Unavailable, "The pipeline's part %s has not stopped within %v: repeat the request",
 			name, stopLimit)
@@ -299,15 +309,15 @@ func (c pipelineCluster) AwaitStop(ctx context.Context, name string) error {
 	return err
 }
 
-func (c pipelineCluster) TopicPrefix() string { return c.h.kafka.brokers().Names.PipelinePrefix() }
+func (c pipelineCluster) TopicPrefix() string { return c.kafka.brokers().Names.PipelinePrefix() }
 
 func (c pipelineCluster) StateTopic(connector string) string {
-	return keyed.Changelog(c.h.kafka.brokers().Names.Group(connector, ""))
+	return keyed.Changelog(c.kafka.brokers().Names.Group(connector, ""))
 }
 
 func (c pipelineCluster) Readers(topic string) (names []string) {
 	isTopic := func(name string) bool { return strings.TrimSpace(name) == topic }
-	c.h.c.View(func(s *state.State) {
+	c.cluster.View(func(s *state.State) {
 		for _, connector := range s.Connectors() {
 			topics := strings.Split(connector.Config[config.Topics], ",")
 			if slices.ContainsFunc(topics, isTopic) && s.PipelineOf(connector.Name) == "" {
@@ -318,28 +328,28 @@ func (c pipelineCluster) Readers(topic string) (names []string) {
 	return names
 }
 
-func (c pipelineCluster) Kafka() kafka.Config { return c.h.kafka.brokers() }
+func (c pipelineCluster) Kafka() kafka.Config { return c.kafka.brokers() }
 
 func (c pipelineCluster) DeleteTopic(ctx context.Context, topic string) error {
-	return c.h.kafka.withAdmin(ctx, func(admin *kafka.Admin) error { return admin.DeleteTopic(ctx, topic) })
+	return c.kafka.withAdmin(ctx, func(admin *kafka.Admin) error { return admin.DeleteTopic(ctx, topic) })
 }
 
 func (c pipelineCluster) LoadParked(ctx context.Context, log *parked.Log) error {
-	return c.h.kafka.withAdmin(ctx, func(admin *kafka.Admin) error { return log.Load(ctx, c.Kafka(), admin) })
+	return c.kafka.withAdmin(ctx, func(admin *kafka.Admin) error { return log.Load(ctx, c.Kafka(), admin) })
 }
 
 // SinkNotes implements stored.Cluster.
 func (c pipelineCluster) SinkNotes(ctx context.Context, name string) (notes map[string]json.RawMessage, err error) {
-	err = c.h.kafka.withAdmin(ctx, func(admin *kafka.Admin) (err error) {
-		notes, err = kafka.ReadNotes(ctx, c.Kafka(), admin, c.h.kafka.OffsetsTopic, name)
+	err = c.kafka.withAdmin(ctx, func(admin *kafka.Admin) (err error) {
+		notes, err = kafka.ReadNotes(ctx, c.Kafka(), admin, c.kafka.OffsetsTopic, name)
 		return err
 	})
 	return notes, err
 }
 
 func (c pipelineCluster) SaveNotes(ctx context.Context, owner string, notes []connectors.Note) error {
-	return c.h.kafka.withAdmin(ctx, func(admin *kafka.Admin) error {
-		topic := c.h.kafka.OffsetsTopic
+	return c.kafka.withAdmin(ctx, func(admin *kafka.Admin) error {
+		topic := c.kafka.OffsetsTopic
 		partitions, err := admin.Partitions(ctx, topic)
 		messages := make([]kafka.Message, len(notes))
 		for i := 0; i < len(notes) && err == nil; i++ {
@@ -368,11 +378,11 @@ func (c pipelineCluster) Rewind(ctx context.Context, connector string, offsets m
 			Offset:    map[string]any{"kafka_offset": offset},
 		})
 	}
-	return c.h.OffsetManager.alterOffsets(ctx, connector, in)
+	return c.offsets.alterOffsets(ctx, connector, in)
 }
 
 func (c pipelineCluster) StartAtEnd(ctx context.Context, connector, topic string) error {
-	return c.h.kafka.withAdmin(ctx, func(admin *kafka.Admin) error {
+	return c.kafka.withAdmin(ctx, func(admin *kafka.Admin) error {
 		topics, err := admin.Topics(ctx)
 		if err != nil || !slices.Contains(topics, topic) {
 			return err
@@ -391,7 +401,7 @@ func (c pipelineCluster) StartAtEnd(ctx context.Context, connector, topic string
 
 // TopicRange implements stored.Cluster.
 func (c pipelineCluster) TopicRange(ctx context.Context, topic string) (first, end int64, err error) {
-	err = c.h.kafka.withAdmin(ctx, func(admin *kafka.Admin) error {
+	err = c.kafka.withAdmin(ctx, func(admin *kafka.Admin) error {
 		topics, err := admin.Topics(ctx) // asking for the topic itself could create it
 		if err != nil || !slices.Contains(topics, topic) {
 			return cmp.Or(err, kafka.ErrUnknownTopic)

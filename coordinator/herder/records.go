@@ -69,9 +69,17 @@ func (w wired) used(topic string) bool {
 	return len(w.writers[topic])+len(w.readers[topic])+len(w.dead[topic]) > 0
 }
 
+// TopicReader lists topics and reads their records. It limits the requests that read at one time.
+type TopicReader struct {
+	cluster clusterView
+	kafka   *kafkaAccess
+	// reads has room for requests that read topics.
+	reads chan struct{}
+}
+
 // TopicUsers returns the connectors that read a topic, and those that write records or dead letters to it.
-func (h *Herder) TopicUsers(topic string) (readers, writers []string) {
-	w := h.cluster.wired()
+func (tr *TopicReader) TopicUsers(topic string) (readers, writers []string) {
+	w := tr.cluster.wired()
 	return w.readers[topic], slices.Concat(w.writers[topic], w.dead[topic])
 }
 
@@ -123,20 +131,20 @@ func (ka *kafkaAccess) readingOf(w wired, topic, connector string) (reading, err
 }
 
 // enter waits for its turn to read topics.
-func (h *Herder) enter(ctx context.Context) (leave func(), err error) {
+func (tr *TopicReader) enter(ctx context.Context) (leave func(), err error) {
 	select {
-	case h.reads <- struct{}{}:
-		return func() { <-h.reads }, nil
+	case tr.reads <- struct{}{}:
+		return func() { <-tr.reads }, nil
 	case <-ctx.Done():
 		return nil, fault.New(fault.Unavailable, "%d other requests are reading topics: try again in a moment", readersMost)
 	}
 }
 
 // ListTopics lists the topics, with the connectors that write and read them. all: also those that no connector uses.
-func (h *Herder) ListTopics(ctx context.Context, all bool) ([]api.Topic, error) {
+func (tr *TopicReader) ListTopics(ctx context.Context, all bool) ([]api.Topic, error) {
 	ctx, cancel := context.WithTimeout(ctx, pageTime)
 	defer cancel()
-	a, err := kafka.NewAdmin(ctx, h.kafka.brokers())
+	a, err := kafka.NewAdmin(ctx, tr.kafka.brokers())
 	if err != nil {
 		return nil, err
 	}
@@ -145,7 +153,7 @@ func (h *Herder) ListTopics(ctx context.Context, all bool) ([]api.Topic, error) 
 	if err != nil {
 		return nil, fmt.Errorf("cannot list topics: %w", err)
 	}
-	w, out := h.cluster.wired(), []api.Topic{}
+	w, out := tr.cluster.wired(), []api.Topic{}
 	for _, name := range slices.Sorted(maps.Keys(sizes)) {
 		if all && !strings.HasPrefix(name, "__") || w.used(name) {
 			out = append(out, api.Topic{
@@ -158,12 +166,12 @@ func (h *Herder) ListTopics(ctx context.Context, all bool) ([]api.Topic, error) 
 }
 
 // Records returns a page of a topic. all: the topic may also be one that no connector uses.
-func (h *Herder) Records(ctx context.Context, topic string, in api.RecordsQuery, all bool) (*api.Records, error) {
-	w := h.cluster.wired()
+func (tr *TopicReader) Records(ctx context.Context, topic string, in api.RecordsQuery, all bool) (*api.Records, error) {
+	w := tr.cluster.wired()
 	if !all && !w.used(topic) {
 		return nil, fault.New(fault.NotFound, "No connector uses topic %s; the records of other topics need the role admin", topic)
 	}
-	r, err := h.kafka.readingOf(w, topic, in.Connector)
+	r, err := tr.kafka.readingOf(w, topic, in.Connector)
 	if err != nil {
 		return nil, err
 	}
@@ -173,7 +181,7 @@ func (h *Herder) Records(ctx context.Context, topic string, in api.RecordsQuery,
 	}
 	ctx, cancel := context.WithTimeout(ctx, pageTime)
 	defer cancel()
-	leave, err := h.enter(ctx)
+	leave, err := tr.enter(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +197,7 @@ func (h *Herder) Records(ctx context.Context, topic string, in api.RecordsQuery,
 	}
 	var replayed dlq.Replayed
 	if len(w.dead[topic]) > 0 {
-		if replayed, err = dlq.ReadReplayed(ctx, h.kafka.brokers(), h.kafka.OffsetsTopic, topic); err != nil {
+		if replayed, err = dlq.ReadReplayed(ctx, tr.kafka.brokers(), tr.kafka.OffsetsTopic, topic); err != nil {
 			return nil, err
 		}
 	}

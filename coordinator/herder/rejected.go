@@ -21,7 +21,7 @@ func (x *hop) newest() kafka.Fetched {
 
 // rejection says why a key's newest change has not passed a connector, or one of the transforms
 // before it. It returns "" if nothing indicates that. seen ends cycles.
-func (h *Herder) rejection(w wired, hops []*hop, name string, seen map[string]bool) string {
+func (kf *KeyFollower) rejection(w wired, hops []*hop, name string, seen map[string]bool) string {
 	if seen[name] {
 		return ""
 	}
@@ -38,12 +38,12 @@ func (h *Herder) rejection(w wired, hops []*hop, name string, seen map[string]bo
 		}
 	}
 	dropped := func(p health.Problem) bool { return p.Kind == health.Rejected }
-	if queue == "" && slices.ContainsFunc(h.StatusReader.judge(c, h.cluster.units(c)), dropped) {
+	if queue == "" && slices.ContainsFunc(kf.status.judge(c, kf.cluster.units(c)), dropped) {
 		return fmt.Sprintf("Connector %s has dropped records without dead letters, so the row may lack the newest change.", name)
 	}
 	for _, topic := range w.inputs(name) {
 		for _, writer := range w.writers[topic] {
-			if why := h.rejection(w, hops, writer, seen); why != "" {
+			if why := kf.rejection(w, hops, writer, seen); why != "" {
 				return why
 			}
 		}

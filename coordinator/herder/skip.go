@@ -21,8 +21,8 @@ var notInTopicNames = regexp.MustCompile(`[^a-zA-Z0-9._-]`)
 
 // writeDeadLetters copies the records at which tasks have failed to the connector's dead letter queue. It adds a queue
 // to the config if there is none, because the console and the command line find queues by the configs.
-func (h *Herder) writeDeadLetters(ctx context.Context, c *state.Connector, list []api.SkippedRecord) error {
-	r, err := h.kafka.readingOf(h.cluster.wired(), list[0].Topic, c.Name)
+func (rs *RecordSkipper) writeDeadLetters(ctx context.Context, c *state.Connector, list []api.SkippedRecord) error {
+	r, err := rs.kafka.readingOf(rs.cluster.wired(), list[0].Topic, c.Name)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (h *Herder) writeDeadLetters(ctx context.Context, c *state.Connector, list 
 		letters = append(letters, deadLetterOf(m, c, s, queue))
 	}
 	if c.Config[config.DeadTopic] == "" {
-		if _, err := h.ConnectorManager.Patch(ctx, c.Name, map[string]*string{config.DeadTopic: &queue}); err != nil {
+		if _, err := rs.connectors.Patch(ctx, c.Name, map[string]*string{config.DeadTopic: &queue}); err != nil {
 			return err
 		}
 	}

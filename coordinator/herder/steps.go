@@ -14,14 +14,14 @@ type Previewer interface {
 
 // StepRun returns the run of a pipeline's function with the current version, and the live workers.
 // Workers that already run the function come first. keys is the step's config.
-func (h *Herder) StepRun(keys map[string]string) (run *api.NodeRun, workers []string, err error) {
+func (tn *TrialRunner) StepRun(keys map[string]string) (run *api.NodeRun, workers []string, err error) {
 	run = &api.NodeRun{Name: "step", Config: keys}
 	if name := keys[functionPrefix+"name"]; name != "" {
-		if run, workers, err = h.run(&api.TrialRun{Function: name, Changes: keys}); err != nil {
+		if run, workers, err = tn.run(&api.TrialRun{Function: name, Changes: keys}); err != nil {
 			return nil, nil, err
 		}
 	}
-	if workers = h.workersFor(workers); len(workers) == 0 {
+	if workers = tn.workersFor(workers); len(workers) == 0 {
 		return nil, nil, errors.New("no worker is running")
 	}
 	return run, workers, nil

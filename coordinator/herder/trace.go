@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/rowtrace"
 )
@@ -24,31 +25,42 @@ type Tracer interface {
 	Trace(ctx context.Context, in rowtrace.Request, leader rowtrace.Leader) (*api.RowTrace, error)
 }
 
+// RowTracer traces the rows and deliveries of pipelines.
+type RowTracer struct {
+	leader traceLeader
+	topics *TopicReader
+	// prover returns nil if this node has none.
+	prover func() Prover
+}
+
 // Trace follows a row to all targets of a pipeline.
-func (h *Herder) Trace(ctx context.Context, in rowtrace.Request) (*api.RowTrace, error) {
-	tracer, ok := h.ComparisonRunner.Prover().(Tracer)
+func (rt *RowTracer) Trace(ctx context.Context, in rowtrace.Request) (*api.RowTrace, error) {
+	tracer, ok := rt.prover().(Tracer)
 	if !ok {
 		return nil, fault.New(fault.Unavailable, "This node cannot trace rows")
 	}
-	leave, err := h.enter(ctx)
+	leave, err := rt.topics.enter(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	return tracer.Trace(ctx, in, traceLeader{pipelineCluster{h}})
+	return tracer.Trace(ctx, in, rt.leader)
 }
 
 // Deliveries lists the recent deliveries of a pipeline's target of events, or of all if target is empty.
-func (h *Herder) Deliveries(ctx context.Context, name, target string) (*api.Deliveries, error) {
-	return rowtrace.ListDeliveries(ctx, traceLeader{pipelineCluster{h}}, name, target)
+func (rt *RowTracer) Deliveries(ctx context.Context, name, target string) (*api.Deliveries, error) {
+	return rowtrace.ListDeliveries(ctx, rt.leader, name, target)
 }
 
 // traceLeader implements rowtrace.Leader.
-type traceLeader struct{ pipelineCluster }
+type traceLeader struct {
+	pipelineCluster
+	pipelines *pipeline.Service
+}
 
 // Routes implements rowtrace.Leader.
 func (l traceLeader) Routes(name string) (*stored.Pipeline, []stored.TargetRoute, error) {
-	p, err := l.h.pipelines.Live.Get(name)
+	p, err := l.pipelines.Live.Get(name)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -58,14 +70,14 @@ func (l traceLeader) Routes(name string) (*stored.Pipeline, []stored.TargetRoute
 
 // Status implements rowtrace.Leader.
 func (l traceLeader) Status(name string) (*api.PipelineStatus, error) {
-	return l.h.pipelines.Monitor.Status(name)
+	return l.pipelines.Monitor.Status(name)
 }
 
 // Deliveries implements rowtrace.Leader.
 func (l traceLeader) Deliveries(ctx context.Context, connector string) (all []api.Delivery, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, deliveriesTime)
 	defer cancel()
-	cluster, canAsk := l.h.c.(pluginCluster)
+	cluster, canAsk := l.leader.(pluginCluster)
 	var asked []string
 	var failure error
 	for _, task := range l.Report(connector).Tasks {

@@ -29,8 +29,17 @@ const (
 // TryOn runs a trial on one of the workers, the first of which suits best.
 type TryOn func(ctx context.Context, workers []string, in *api.NodeTrial) (worker string, out *api.NodeTried, err error)
 
+// TrialRunner tries functions and steps on workers, outside of any task.
+type TrialRunner struct {
+	cluster  clusterView
+	kafka    *kafkaAccess
+	topics   *TopicReader
+	function func(name string) (*api.Function, error)
+	outside  *OutsideUsage
+}
+
 // Trial runs records of a topic through a function, a mapping or a connector's config, and writes nothing.
-func (h *Herder) Trial(ctx context.Context, in api.Trial, on TryOn) (*api.TrialResult, error) {
+func (tn *TrialRunner) Trial(ctx context.Context, in api.Trial, on TryOn) (*api.TrialResult, error) {
 	if in.Samples == 0 {
 		in.Samples = trialSamples
 	}
@@ -50,13 +59,13 @@ func (h *Herder) Trial(ctx context.Context, in api.Trial, on TryOn) (*api.TrialR
 		if run == nil {
 			continue
 		}
-		r, best, err := h.run(run)
+		r, best, err := tn.run(run)
 		if err != nil {
 			return nil, err
 		}
 		request.Runs, workers = append(request.Runs, *r), append(workers, best...)
 	}
-	page, view, err := h.trialRecords(ctx, in)
+	page, view, err := tn.trialRecords(ctx, in)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +84,7 @@ func (h *Herder) Trial(ctx context.Context, in api.Trial, on TryOn) (*api.TrialR
 		request.Records = append(request.Records, message(&page.Records[i]))
 	}
 	var tried *api.NodeTried
-	if out.Worker, tried, err = on(ctx, h.workersFor(workers), request); err != nil {
+	if out.Worker, tried, err = on(ctx, tn.workersFor(workers), request); err != nil {
 		return nil, err
 	}
 	if len(tried.Counts) != len(request.Runs) {
@@ -83,7 +92,7 @@ func (h *Herder) Trial(ctx context.Context, in api.Trial, on TryOn) (*api.TrialR
 			len(request.Runs))
 	}
 	for i := range min(len(tried.Usage), len(request.Runs)) { // an older worker reports none
-		h.OutsideUsage.Add(&request.Runs[i], api.PurposeTrials, tried.Usage[i])
+		tn.outside.Add(&request.Runs[i], api.PurposeTrials, tried.Usage[i])
 	}
 	out.Run, out.Different = tried.Counts[0], tried.Different
 	if len(tried.Counts) > 1 {
@@ -119,8 +128,8 @@ type trialPage struct {
 }
 
 // trialRecords reads what is to be tried.
-func (h *Herder) trialRecords(ctx context.Context, in api.Trial) (trialPage, *browse.Viewer, error) {
-	r, err := h.kafka.readingOf(h.cluster.wired(), in.Topic, "")
+func (tn *TrialRunner) trialRecords(ctx context.Context, in api.Trial) (trialPage, *browse.Viewer, error) {
+	r, err := tn.kafka.readingOf(tn.cluster.wired(), in.Topic, "")
 	if err != nil {
 		return trialPage{}, nil, err
 	}
@@ -130,7 +139,7 @@ func (h *Herder) trialRecords(ctx context.Context, in api.Trial) (trialPage, *br
 	}
 	ctx, cancel := context.WithTimeout(ctx, pageTime)
 	defer cancel()
-	leave, err := h.enter(ctx)
+	leave, err := tn.topics.enter(ctx)
 	if err != nil {
 		return trialPage{}, nil, err
 	}
@@ -154,18 +163,18 @@ func (h *Herder) trialRecords(ctx context.Context, in api.Trial) (trialPage, *br
 }
 
 // run finds out what a run stands for, and which workers have run it.
-func (h *Herder) run(in *api.TrialRun) (out *api.NodeRun, workers []string, err error) {
+func (tn *TrialRunner) run(in *api.TrialRun) (out *api.NodeRun, workers []string, err error) {
 	out = &api.NodeRun{
 		Name:   cmp.Or(in.Function, in.Connector, "mapping"),
 		Config: map[string]string{config.ConnectorClass: transformClass},
 	}
 	if in.Connector != "" {
-		c, err := h.cluster.connector(in.Connector)
+		c, err := tn.cluster.connector(in.Connector)
 		if err != nil {
 			return nil, nil, err
 		}
 		out.Config = maps.Clone(c.Config)
-		for _, u := range h.cluster.units(c) {
+		for _, u := range tn.cluster.units(c) {
 			workers = append(workers, u.worker)
 		}
 	}
@@ -192,7 +201,7 @@ func (h *Herder) run(in *api.TrialRun) (out *api.NodeRun, workers []string, err 
 		}
 		return out, workers, nil
 	}
-	f, err := h.FunctionManager.Function(name)
+	f, err := tn.function(name)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -218,10 +227,10 @@ func functionOfRun(run *api.NodeRun) string {
 }
 
 // workersFor lists the workers that are there: first those that are asked for.
-func (h *Herder) workersFor(first []string) (out []string) {
-	i := h.c.Info()
+func (tn *TrialRunner) workersFor(first []string) (out []string) {
+	i := tn.cluster.Info()
 	for _, n := range i.GetNodes() {
-		if n.Worker && h.c.WorkerAlive(n.Id) {
+		if n.Worker && tn.cluster.WorkerAlive(n.Id) {
 			out = append(out, n.Id)
 		}
 	}

@@ -39,7 +39,7 @@ func skip(s *Server, r *http.Request) (int, any, error) {
 			return 0, nil, err
 		}
 	}
-	out, err := s.opts.Herder.Skip(r.Context(), seg(r, 3), in)
+	out, err := s.opts.Herder.RecordSkipper.Skip(r.Context(), seg(r, 3), in)
 	return http.StatusOK, out, err
 }
 

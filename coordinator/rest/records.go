@@ -80,7 +80,7 @@ func (s *Server) seesRecords(r *http.Request) bool {
 }
 
 func listTopics(s *Server, r *http.Request) (int, any, error) {
-	list, err := s.opts.Herder.ListTopics(r.Context(), s.seesAll(r))
+	list, err := s.opts.Herder.TopicReader.ListTopics(r.Context(), s.seesAll(r))
 	return http.StatusOK, list, err
 }
 
@@ -107,19 +107,19 @@ func topicRecords(s *Server, r *http.Request) (int, any, error) {
 		}
 		set(int(n))
 	}
-	out, err := s.opts.Herder.Records(r.Context(), seg(r, 3), in, s.seesAll(r))
+	out, err := s.opts.Herder.TopicReader.Records(r.Context(), seg(r, 3), in, s.seesAll(r))
 	return http.StatusOK, out, err
 }
 
 func trail(s *Server, r *http.Request) (int, any, error) {
 	q := r.URL.Query()
 	in := herder.TrailQuery{Key: q.Get("key"), Since: q.Get("since"), Quick: q.Get("quick") == "true"}
-	out, err := s.opts.Herder.Follow(r.Context(), seg(r, 3), in, s.seesAll(r))
+	out, err := s.opts.Herder.KeyFollower.Follow(r.Context(), seg(r, 3), in, s.seesAll(r))
 	return http.StatusOK, out, err
 }
 
 func deadLetters(s *Server, r *http.Request) (int, any, error) {
-	out, err := s.opts.Herder.DeadLetters(r.Context())
+	out, err := s.opts.Herder.DeadLetterManager.DeadLetters(r.Context())
 	return http.StatusOK, out, err
 }
 
@@ -128,7 +128,7 @@ func replayLetters(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.ReplayLetters(r.Context(), seg(r, 3), in)
+	out, err := s.opts.Herder.DeadLetterManager.ReplayLetters(r.Context(), seg(r, 3), in)
 	return http.StatusOK, out, err
 }
 
@@ -137,7 +137,7 @@ func trial(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.Trial(r.Context(), in,
+	out, err := s.opts.Herder.TrialRunner.Trial(r.Context(), in,
 		func(ctx context.Context, workers []string, t *api.NodeTrial) (string, *api.NodeTried, error) {
 			return s.tryOn(ctx, r, workers, t)
 		})

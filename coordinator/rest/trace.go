@@ -32,7 +32,7 @@ func traceRoutes() []route {
 
 func traceRow(s *Server, r *http.Request) (int, any, error) {
 	name, query := seg(r, 3), r.URL.Query()
-	out, err := s.opts.Herder.Trace(r.Context(), rowtrace.Request{
+	out, err := s.opts.Herder.RowTracer.Trace(r.Context(), rowtrace.Request{
 		Pipeline: name, Source: query.Get("source"), Table: query.Get("table"), Key: query.Get("key"),
 		SeesSource: s.rights(r).Everywhere(login.Administer),
 	})
@@ -40,6 +40,6 @@ func traceRow(s *Server, r *http.Request) (int, any, error) {
 }
 
 func listDeliveries(s *Server, r *http.Request) (int, any, error) {
-	out, err := s.opts.Herder.Deliveries(r.Context(), seg(r, 3), r.URL.Query().Get("target"))
+	out, err := s.opts.Herder.RowTracer.Deliveries(r.Context(), seg(r, 3), r.URL.Query().Get("target"))
 	return http.StatusOK, out, err
 }

@@ -123,6 +123,6 @@ func (s *Server) seesTopic(rights login.Rights, topic string) bool {
 		return true
 	}
 	allowed := func(name string) bool { return rights.On(login.SeeRecords, name) }
-	readers, writers := s.opts.Herder.TopicUsers(topic)
+	readers, writers := s.opts.Herder.TopicReader.TopicUsers(topic)
 	return slices.ContainsFunc(readers, allowed) || coversAll(writers, allowed)
 }

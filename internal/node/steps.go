@@ -34,7 +34,7 @@ const (
 	callFunction  = remote.Method[string, *api.Function]("function")
 )
 
-// stepRun has the results of Herder.StepRun.
+// stepRun has the results of TrialRunner.StepRun.
 type stepRun struct {
 	Run     *api.NodeRun
 	Workers []string
@@ -58,7 +58,7 @@ func (n *node) serveSteps(l *remote.Link) {
 	callFunction.Answer(l, n.herder.FunctionManager.Function)
 	callStepRelay.Handle(l, n.relayStep)
 	callStepRun.Answer(l, func(keys map[string]string) (stepRun, error) {
-		run, workers, err := n.herder.StepRun(keys)
+		run, workers, err := n.herder.TrialRunner.StepRun(keys)
 		return stepRun{run, workers}, err
 	})
 	callStepUsage.Answer(l, func(u stepUsage) (remote.None, error) {
@@ -145,7 +145,7 @@ func (n *node) isDeterministic(ctx context.Context, keys map[string]string) (boo
 
 // describeFunction asks a worker for a function's declarations. The function's init does not run.
 func (n *node) describeFunction(ctx context.Context, keys map[string]string) (worker.StepResponse, error) {
-	run, workers, err := n.herder.StepRun(keys)
+	run, workers, err := n.herder.TrialRunner.StepRun(keys)
 	if err != nil {
 		return worker.StepResponse{}, err
 	}
