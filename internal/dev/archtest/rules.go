@@ -154,7 +154,7 @@ var rules = append([]rule{
 	},
 	{
 		from:  []string{"internal/pipeline/trace"},
-		allow: []string{"std:cmp", "std:encoding/csv", "std:fmt", "std:slices", "std:strings", "internal/api"},
+		allow: []string{"std:cmp", "std:maps", "std:fmt", "std:slices", "std:strings", "internal/api"},
 		why:   "the verdicts of a trace are pure functions of the facts that internal/verify/rowtrace gathers",
 	},
 	{
