@@ -39,10 +39,23 @@ var kinds = map[commandv1.ChangeKind]string{
 	commandv1.ChangeKind_CHANGE_KIND_PIPELINE:         "pipeline",
 }
 
+// ChangeHistory lists and undoes the changes of users, and copies them to Kafka.
+type ChangeHistory struct {
+	cluster    clusterView
+	leader     proposer
+	kafka      *kafkaAccess
+	optional   optionalCluster
+	connectors *ConnectorManager
+	validator  *ConfigValidator
+	notices    *connectorNotices
+	claims     *claims
+	drain      func(ctx context.Context, worker string, drained bool) error
+}
+
 // Changes returns what users changed, newest first.
-func (h *Herder) Changes(q api.ChangesQuery) *api.Changes {
+func (ch *ChangeHistory) Changes(q api.ChangesQuery) *api.Changes {
 	var all []*commandv1.Change
-	h.c.View(func(s *state.State) { all = s.History() })
+	ch.cluster.View(func(s *state.State) { all = s.History() })
 	limit := min(cmp.Or(max(q.Limit, 0), 100), changesMost)
 	out := &api.Changes{Changes: []api.Change{}}
 	for _, c := range slices.Backward(all) {
@@ -107,12 +120,12 @@ type undoing struct {
 
 // Undo takes a change back, or with back returns to the config that it left. Without a request it only tells what that
 // means.
-func (h *Herder) Undo(ctx context.Context, id uint64, back bool, do *api.UndoRequest) (*api.Undo, error) {
+func (ch *ChangeHistory) Undo(ctx context.Context, id uint64, back bool, do *api.UndoRequest) (*api.Undo, error) {
 	var change *commandv1.Change
 	var now *state.Connector
 	var drained bool
 	later := 0 // changes of the same config since
-	h.c.View(func(s *state.State) {
+	ch.cluster.View(func(s *state.State) {
 		for _, c := range s.History() {
 			switch {
 			case c.Index == id:
@@ -134,19 +147,19 @@ func (h *Herder) Undo(ctx context.Context, id uint64, back bool, do *api.UndoReq
 	switch {
 	case change.Kind == commandv1.ChangeKind_CHANGE_KIND_DRAINED,
 		change.Kind == commandv1.ChangeKind_CHANGE_KIND_UNDRAINED:
-		h.undoDrain(u, change, drained)
+		ch.undoDrain(u, change, drained)
 	case change.Kind == commandv1.ChangeKind_CHANGE_KIND_STATE && !back:
-		h.undoState(u, change, now)
+		ch.undoState(u, change, now)
 	case change.Kind == commandv1.ChangeKind_CHANGE_KIND_CREATED && !back:
-		h.undoCreation(u, now)
+		ch.undoCreation(u, now)
 	case back && len(change.After) > 0 && undoable(change):
-		h.putBack(ctx, u, now, change.After, change.StateAfter, later)
+		ch.putBack(ctx, u, now, change.After, change.StateAfter, later)
 	case !back && len(change.Before) > 0 && undoable(change):
 		if change.Kind == commandv1.ChangeKind_CHANGE_KIND_DELETED && now != nil {
 			u.Problems = append(u.Problems, "A new connector "+now.Name+" exists.")
 			break
 		}
-		h.putBack(ctx, u, now, change.Before, change.StateBefore, later)
+		ch.putBack(ctx, u, now, change.Before, change.StateBefore, later)
 	default:
 		u.Problems = append(u.Problems, "Changes of this kind cannot be undone.")
 	}
@@ -176,7 +189,7 @@ func configIndex(c *state.Connector) uint64 {
 	return c.ConfigIndex
 }
 
-func (h *Herder) undoDrain(u *undoing, change *commandv1.Change, drained bool) {
+func (ch *ChangeHistory) undoDrain(u *undoing, change *commandv1.Change, drained bool) {
 	wanted := change.Kind == commandv1.ChangeKind_CHANGE_KIND_UNDRAINED
 	if drained == wanted {
 		u.Text = append(u.Text, "Nothing to do: the worker is already in this state.")
@@ -186,10 +199,10 @@ func (h *Herder) undoDrain(u *undoing, change *commandv1.Change, drained bool) {
 	if wanted {
 		u.Action, u.Text = "drain", []string{"The worker's tasks move to other workers, and it gets no new ones."}
 	}
-	u.run = func(ctx context.Context) error { return h.Drain(ctx, change.Name, wanted) }
+	u.run = func(ctx context.Context) error { return ch.drain(ctx, change.Name, wanted) }
 }
 
-func (h *Herder) undoState(u *undoing, change *commandv1.Change, now *state.Connector) {
+func (ch *ChangeHistory) undoState(u *undoing, change *commandv1.Change, now *state.Connector) {
 	switch {
 	case now == nil:
 		u.Problems = append(u.Problems, "The connector was deleted.")
@@ -200,24 +213,22 @@ func (h *Herder) undoState(u *undoing, change *commandv1.Change, now *state.Conn
 		is, will := targetName(now.Target), targetName(change.StateBefore)
 		u.Text = append(u.Text, fmt.Sprintf("The connector's state changes from %s to %s.", is, will))
 		u.Diff = []api.KeyChange{{Key: "state", Old: &is, New: &will}}
-		u.run = func(ctx context.Context) error {
-			return h.ConnectorManager.SetTarget(ctx, change.Name, change.StateBefore)
-		}
+		u.run = func(ctx context.Context) error { return ch.connectors.SetTarget(ctx, change.Name, change.StateBefore) }
 	}
 }
 
-func (h *Herder) undoCreation(u *undoing, now *state.Connector) {
+func (ch *ChangeHistory) undoCreation(u *undoing, now *state.Connector) {
 	if now == nil {
 		u.Text = append(u.Text, "Nothing to do: the connector is already deleted.")
 		return
 	}
 	u.Action, u.Diff = "delete", config.Diff(now.Config, nil)
 	u.Text = append(u.Text, "The connector is deleted. Its topics and offsets stay.")
-	u.run = func(ctx context.Context) error { return h.ConnectorManager.Delete(ctx, now.Name) }
+	u.run = func(ctx context.Context) error { return ch.connectors.Delete(ctx, now.Name) }
 }
 
 // putBack gives a connector an earlier config, or creates it again with one.
-func (h *Herder) putBack(
+func (ch *ChangeHistory) putBack(
 	ctx context.Context, u *undoing, now *state.Connector, wanted map[string]string, target commandv1.TargetState,
 	later int,
 ) {
@@ -228,21 +239,21 @@ func (h *Herder) putBack(
 	if p, err := requested(wanted); err != nil {
 		u.Problems = append(u.Problems, err.Error())
 	} else {
-		problems, _ := h.ConfigValidator.inspect(ctx, p, pluginRequest{Config: wanted})
-		for _, x := range append(problems, h.ConfigValidator.noFunction(p, wanted)...) {
+		problems, _ := ch.validator.inspect(ctx, p, pluginRequest{Config: wanted})
+		for _, x := range append(problems, ch.validator.noFunction(p, wanted)...) {
 			u.Problems = append(u.Problems, x.Message)
 		}
 	}
 	if now == nil {
 		u.Action, u.Diff = "create", config.Diff(nil, wanted)
 		u.Text = append(u.Text, fmt.Sprintf("The connector is created again, in the state %s.", targetName(target)))
-		if left := <-h.notices.earlier(ctx, u.Name, wanted); left != "" {
+		if left := <-ch.notices.earlier(ctx, u.Name, wanted); left != "" {
 			u.Text = append(u.Text, left)
 		} else {
 			u.Text = append(u.Text, "The connector has no stored offsets. It starts from the beginning, so records can be repeated.")
 		}
 		u.run = func(ctx context.Context) error {
-			_, err := h.ConnectorManager.Create(ctx, u.Name, wanted, targetName(target))
+			_, err := ch.connectors.Create(ctx, u.Name, wanted, targetName(target))
 			return err
 		}
 		return
@@ -253,11 +264,11 @@ func (h *Herder) putBack(
 		u.Text = append(u.Text, fmt.Sprintf("Later changes of the config are undone, too: %d.", later))
 	}
 	u.run = func(ctx context.Context) error {
-		if err := h.claims.free(ctx, u.Name); err != nil {
+		if err := ch.claims.free(ctx, u.Name); err != nil {
 			return err
 		}
 		put := &commandv1.PutConnector{Name: u.Name, Config: wanted, ExpectedConfigIndex: now.ConfigIndex}
-		r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_PutConnector{PutConnector: put}})
+		r, err := ch.leader.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_PutConnector{PutConnector: put}})
 		switch {
 		case err != nil:
 			return err

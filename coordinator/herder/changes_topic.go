@@ -58,9 +58,9 @@ type changeStore struct {
 
 // keepChanges writes each change of the history to a topic, while this node leads. It returns when ctx ends. Nothing
 // waits for it: the state keeps the latest changes, and any later leader writes those that the topic lacks.
-func (h *Herder) keepChanges(ctx context.Context, log *slog.Logger) {
-	s := &changeStore{cluster: h.cluster, optional: h.optional, log: log, topicWriter: topicWriter{
-		kafka: h.kafka, topic: h.kafka.ownTopic("history"), config: kafka.HistoryTopicConfig(),
+func (ch *ChangeHistory) keepChanges(ctx context.Context, log *slog.Logger) {
+	s := &changeStore{cluster: ch.cluster, optional: ch.optional, log: log, topicWriter: topicWriter{
+		kafka: ch.kafka, topic: ch.kafka.ownTopic("history"), config: kafka.HistoryTopicConfig(),
 	}}
 	s.run(ctx, s.sync, func(err error) {
 		log.Warn("cannot copy the cluster's history to Kafka, so only the latest changes are kept. "+

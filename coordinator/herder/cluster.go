@@ -35,7 +35,7 @@ func (h *Herder) Cluster(version string) *api.Cluster {
 	out := &api.Cluster{
 		ClusterID: i.ClusterId, Version: version, Leader: i.LeaderId, Term: i.Term, Brokers: i.Brokers,
 		EmbeddedBroker: i.EmbeddedBroker, OffsetsTopic: h.kafka.OffsetsTopic, Nodes: []api.Node{},
-		WorkersWanted: h.WorkersWanted(),
+		WorkersWanted: h.LoadHistory.WorkersWanted(),
 	}
 	if h.kafka.Cluster != nil {
 		out.TopicReplicas = h.kafka.Cluster.Replicas

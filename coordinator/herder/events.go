@@ -44,6 +44,13 @@ type storedEvent struct {
 	Detail    string `json:"detail,omitempty"`
 }
 
+// EventHistory lists the events of tasks, and keeps them in Kafka for later leaders.
+type EventHistory struct {
+	cluster  clusterView
+	kafka    *kafkaAccess
+	optional optionalCluster
+}
+
 // eventStore copies the leader's events to Kafka and back. It belongs to the goroutine of keepEvents.
 type eventStore struct {
 	topicWriter
@@ -53,9 +60,9 @@ type eventStore struct {
 
 // keepEvents reads the events of earlier leaders and stores new ones, while this node leads. It returns when ctx ends.
 // Nothing waits for it: without Kafka, events stay in the leader's memory until Kafka is back.
-func (h *Herder) keepEvents(ctx context.Context, log *slog.Logger) {
-	writer := topicWriter{kafka: h.kafka, topic: h.kafka.ownTopic("events"), config: kafka.EventsTopicConfig()}
-	s := &eventStore{writer, h.cluster, h.optional}
+func (eh *EventHistory) keepEvents(ctx context.Context, log *slog.Logger) {
+	writer := topicWriter{kafka: eh.kafka, topic: eh.kafka.ownTopic("events"), config: kafka.EventsTopicConfig()}
+	s := &eventStore{writer, eh.cluster, eh.optional}
 	s.run(ctx, s.sync, func(err error) {
 		log.Warn("cannot keep the events of tasks in Kafka, so the next leader will not know them. "+
 			"Check that the brokers run, and that this node may create, read and write the topic",

@@ -27,9 +27,9 @@ type functionHistory struct {
 }
 
 // sampleFunctions adds a point for each function whose tasks report to this node.
-func (h *Herder) sampleFunctions(now time.Time) {
+func (lh *LoadHistory) sampleFunctions(now time.Time) {
 	var names []string
-	h.c.View(func(s *state.State) {
+	lh.cluster.View(func(s *state.State) {
 		for _, f := range s.Functions() {
 			names = append(names, f.Name)
 		}
@@ -37,13 +37,13 @@ func (h *Herder) sampleFunctions(now time.Time) {
 	fresh := map[string]usageByTask{}
 	for _, name := range names {
 		fresh[name] = usageByTask{}
-		h.cluster.eachTask(name, func(connector string, task int32, u unit) {
+		lh.cluster.eachTask(name, func(connector string, task int32, u unit) {
 			if usage := u.s.GetProgress().GetFunction(); usage != nil {
 				fresh[name][fmt.Sprint(connector, "-", task, " ", u.worker)] = usage
 			}
 		})
 	}
-	h.functionHistory.add(fresh, now)
+	lh.functionHistory.add(fresh, now)
 }
 
 // add adds a point for each function, and forgets old points and deleted functions.
@@ -94,14 +94,14 @@ func usageSince(before, after usageByTask, now time.Time) api.FunctionMoment {
 
 // FunctionHistory returns a function's calls, errors and durations of the last hour, as far back as
 // this node leads.
-func (h *Herder) FunctionHistory(name string) (*api.FunctionHistory, error) {
-	if _, err := h.cluster.function(name); err != nil {
+func (lh *LoadHistory) FunctionHistory(name string) (*api.FunctionHistory, error) {
+	if _, err := lh.cluster.function(name); err != nil {
 		return nil, err
 	}
 	out := &api.FunctionHistory{Name: name, StepMS: historyStep.Milliseconds(), Points: []api.FunctionMoment{}}
-	h.functionHistory.mu.Lock()
-	defer h.functionHistory.mu.Unlock()
-	if series := h.functionHistory.functions[name]; series != nil {
+	lh.functionHistory.mu.Lock()
+	defer lh.functionHistory.mu.Unlock()
+	if series := lh.functionHistory.functions[name]; series != nil {
 		out.Points = append(out.Points, series.points...)
 	}
 	return out, nil

@@ -72,12 +72,15 @@ type Herder struct {
 	// OutsideUsage counts the calls of comparisons, previews and trials.
 	OutsideUsage OutsideUsage
 
+	*ChangeHistory
 	*ComparisonRunner
 	*ConfigValidator
 	*ConnectorManager
 	*DeadLetterManager
+	*EventHistory
 	*FunctionManager
 	*KeyFollower
+	*LoadHistory
 	*OffsetManager
 	*RecordSkipper
 	*RowTracer
@@ -93,10 +96,8 @@ type Herder struct {
 	notices  *connectorNotices
 	claims   *claims
 
-	history         history
-	functionHistory functionHistory
-	links           links
-	audited         audited
+	links   links
+	audited audited
 
 	pipelines    *pipeline.Service
 	fingerprints *fingerprints
@@ -158,6 +159,12 @@ func New(c Cluster, k Kafka) *Herder {
 	h.RowTracer = &RowTracer{
 		leader: traceLeader{members, h.pipelines}, topics: h.TopicReader, prover: h.ComparisonRunner.Prover,
 	}
+	h.LoadHistory = &LoadHistory{cluster: h.cluster}
+	h.EventHistory = &EventHistory{cluster: h.cluster, kafka: h.kafka, optional: h.optional}
+	h.ChangeHistory = &ChangeHistory{
+		cluster: h.cluster, leader: c, kafka: h.kafka, optional: h.optional, connectors: h.ConnectorManager,
+		validator: h.ConfigValidator, notices: h.notices, claims: h.claims, drain: h.Drain,
+	}
 	return h
 }
 
@@ -166,9 +173,9 @@ func (h *Herder) Run(ctx context.Context, log *slog.Logger) {
 	var others sync.WaitGroup
 	defer others.Wait()
 	others.Go(func() { h.OffsetManager.renewStopped(ctx, log) })
-	others.Go(func() { h.keepHistory(ctx) })
-	others.Go(func() { h.keepEvents(ctx, log) })
-	others.Go(func() { h.keepChanges(ctx, log) })
+	others.Go(func() { h.LoadHistory.keepHistory(ctx) })
+	others.Go(func() { h.EventHistory.keepEvents(ctx, log) })
+	others.Go(func() { h.ChangeHistory.keepChanges(ctx, log) })
 	others.Go(func() { h.fingerprints.run(ctx) })
 	others.Go(func() { h.ConfigValidator.followPlugins(ctx, log) })
 	h.FunctionManager.runFunctions(ctx)
@@ -729,11 +736,11 @@ func stalled(s *clusterv1.Stall) *api.Stalled {
 }
 
 // Events returns what has happened to a connector's tasks, oldest first. It never waits for Kafka.
-func (h *Herder) Events(name string) (*api.Events, error) {
-	if _, err := h.cluster.connector(name); err != nil {
+func (eh *EventHistory) Events(name string) (*api.Events, error) {
+	if _, err := eh.cluster.connector(name); err != nil {
 		return nil, err
 	}
-	log := h.optional.eventLog()
+	log := eh.optional.eventLog()
 	term, _ := log.Term()
 	out := &api.Events{Name: name, Events: []api.Event{}, SinceUnixMS: term.Since.UnixMilli(), Restored: term.Restored}
 	for _, e := range log.Events(name) {

@@ -31,8 +31,17 @@ type history struct {
 	connectors map[string][]moment
 }
 
+// LoadHistory samples the rates and lags of connectors and the calls of functions. It derives the
+// wanted number of workers from them.
+type LoadHistory struct {
+	cluster clusterView
+
+	history         history
+	functionHistory functionHistory
+}
+
 // keepHistory adds a point for each connector in every step. It returns when ctx ends.
-func (h *Herder) keepHistory(ctx context.Context) {
+func (lh *LoadHistory) keepHistory(ctx context.Context) {
 	tick := time.NewTicker(historyStep)
 	defer tick.Stop()
 	for {
@@ -40,21 +49,21 @@ func (h *Herder) keepHistory(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			h.sample(now)
-			h.sampleFunctions(now)
+			lh.sample(now)
+			lh.sampleFunctions(now)
 		}
 	}
 }
 
 // sample adds a point for each connector that reports here. On nodes that do not lead none does, and their old points
 // go.
-func (h *Herder) sample(now time.Time) {
+func (lh *LoadHistory) sample(now time.Time) {
 	fresh := map[string]moment{}
 	var all []*state.Connector
-	h.c.View(func(s *state.State) { all = s.Connectors() })
+	lh.cluster.View(func(s *state.State) { all = s.Connectors() })
 	for _, c := range all {
 		sum, reports := api.Moment{LagRecords: -1, LagMS: -1}, false
-		for _, s := range h.c.Statuses(c.Name) {
+		for _, s := range lh.cluster.Statuses(c.Name) {
 			if p := s.GetProgress(); p != nil && s.Unit.Task != state.PlanningHalf {
 				lag := workload.LagOf(p, now)
 				add(&sum, p.RecordsPerSecond, lag.Records, lag.MS)
@@ -65,7 +74,7 @@ func (h *Herder) sample(now time.Time) {
 			fresh[c.Name] = moment{now.UnixMilli(), float32(sum.RecordsPerSecond), float32(sum.LagRecords), float32(sum.LagMS)}
 		}
 	}
-	h.history.add(fresh, now.Add(-historyPoints*historyStep).UnixMilli())
+	lh.history.add(fresh, now.Add(-historyPoints*historyStep).UnixMilli())
 }
 
 // add adds points and forgets those from before oldest.
@@ -102,14 +111,14 @@ func (x *history) latest(name string) int64 {
 }
 
 // History returns a connector's rates and lags of the last hour, as far back as this node leads.
-func (h *Herder) History(name string) (*api.History, error) {
-	if _, err := h.cluster.connector(name); err != nil {
+func (lh *LoadHistory) History(name string) (*api.History, error) {
+	if _, err := lh.cluster.connector(name); err != nil {
 		return nil, err
 	}
 	out := &api.History{Name: name, StepMS: historyStep.Milliseconds(), Points: []api.Moment{}}
-	h.history.mu.Lock()
-	defer h.history.mu.Unlock()
-	for _, m := range h.history.connectors[name] {
+	lh.history.mu.Lock()
+	defer lh.history.mu.Unlock()
+	for _, m := range lh.history.connectors[name] {
 		out.Points = append(out.Points, api.Moment{
 			AtUnixMS: m.at, RecordsPerSecond: round2(float64(m.rate)), LagRecords: int64(m.records), LagMS: int64(m.delay),
 		})

@@ -65,7 +65,7 @@ func (h *Herder) Collect(emit obs.Emit) {
 		emit(metricTasks, float64(n), k)
 	}
 	emit(metricHalves, float64(failed))
-	emit(metricWanted, float64(h.WorkersWanted()))
+	emit(metricWanted, float64(h.LoadHistory.WorkersWanted()))
 	h.collectWorkers(emit, assigned)
 	h.OutsideUsage.collect(emit)
 }

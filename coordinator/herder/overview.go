@@ -68,7 +68,7 @@ func (h *Herder) Revisions(name string) (out api.Revisions) {
 		}
 	})
 	out.Events = fmt.Sprint(term.Since.UnixMilli(), term.Restored, event, change)
-	out.History = strconv.FormatInt(h.history.latest(name), 10)
+	out.History = strconv.FormatInt(h.LoadHistory.history.latest(name), 10)
 	for _, c := range h.ComparisonRunner.Comparisons().Comparisons {
 		if c.Asked.Source == name || c.Asked.Sink == name {
 			out.Comparisons += fmt.Sprint(c.ID, " ", c.State, " ", len(c.Reports), len(c.Remarks), c.Rows, ";")

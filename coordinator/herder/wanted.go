@@ -33,20 +33,20 @@ type placed struct {
 // WorkersWanted returns how many workers the lag of the tasks asks for. Tasks that fall further
 // behind each want a worker of their own. While they catch up, it is the number of live workers.
 // Without lag it is 1, and the processors' load should decide. Functions with auto can raise it.
-func (h *Herder) WorkersWanted() int {
+func (lh *LoadHistory) WorkersWanted() int {
 	live := 0
-	for _, n := range h.c.Info().Nodes {
-		if n.Worker && h.c.WorkerAlive(n.Id) {
+	for _, n := range lh.cluster.Info().Nodes {
+		if n.Worker && lh.cluster.WorkerAlive(n.Id) {
 			live++
 		}
 	}
 	var all []*state.Connector
-	h.c.View(func(s *state.State) { all = s.Connectors() })
+	lh.cluster.View(func(s *state.State) { all = s.Connectors() })
 	var tasks []placed
 	var loads []*clusterv1.FunctionLoad
 	for _, c := range all {
-		trend := h.history.trend(c.Name)
-		for task, u := range h.cluster.units(c) {
+		trend := lh.history.trend(c.Name)
+		for task, u := range lh.cluster.units(c) {
 			if task != state.PlanningHalf && u.state == "RUNNING" {
 				tasks = append(tasks, placed{u.worker, trend})
 				if p := u.s.GetProgress(); p.GetFunctionState() != nil { // only a deployed function spreads

@@ -84,7 +84,7 @@ func undo(back bool) handler {
 				}
 			}
 		}
-		u, err := s.opts.Herder.Undo(r.Context(), id, back, do)
+		u, err := s.opts.Herder.ChangeHistory.Undo(r.Context(), id, back, do)
 		return http.StatusOK, u, err
 	}
 }

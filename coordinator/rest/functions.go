@@ -213,6 +213,6 @@ func aboutFunction(text string) bool {
 }
 
 func functionHistory(s *Server, r *http.Request) (int, any, error) {
-	out, err := s.opts.Herder.FunctionHistory(seg(r, 3))
+	out, err := s.opts.Herder.LoadHistory.FunctionHistory(seg(r, 3))
 	return http.StatusOK, out, err
 }

@@ -38,7 +38,7 @@ func nodeLogs(s *Server, r *http.Request) (int, any, error) {
 // logs gathers a connector's lines from all nodes. One that does not answer is named; the others' lines are there all the same.
 func logs(s *Server, r *http.Request) (int, any, error) {
 	name := seg(r, 3)
-	if _, err := s.opts.Herder.Events(name); err != nil { // there is no such connector
+	if _, err := s.opts.Herder.EventHistory.Events(name); err != nil { // there is no such connector
 		return 0, nil, err
 	}
 	out, err := s.gather(r, name)

@@ -106,7 +106,7 @@ func problems(s *Server, r *http.Request) (int, any, error) {
 }
 
 func history(s *Server, r *http.Request) (int, any, error) {
-	h, err := s.opts.Herder.History(seg(r, 3))
+	h, err := s.opts.Herder.LoadHistory.History(seg(r, 3))
 	return http.StatusOK, h, err
 }
 

@@ -226,7 +226,7 @@ func progress(s *Server, r *http.Request) (int, any, error) {
 }
 
 func events(s *Server, r *http.Request) (int, any, error) {
-	e, err := s.opts.Herder.Events(seg(r, 3))
+	e, err := s.opts.Herder.EventHistory.Events(seg(r, 3))
 	return http.StatusOK, e, err
 }
 

@@ -102,11 +102,11 @@ func visibleOverview(rights login.Rights, all *api.Overview) *api.Overview {
 // visibleChanges returns a full page of the changes that a user may see.
 func (s *Server) visibleChanges(rights login.Rights, q api.ChangesQuery) *api.Changes {
 	if rights.Everywhere(login.SeeConfigs) {
-		return s.opts.Herder.Changes(q)
+		return s.opts.Herder.ChangeHistory.Changes(q)
 	}
 	limit, list := cmp.Or(q.Limit, 100), []api.Change{}
 	for q.Limit = 1000; len(list) <= limit; {
-		page := s.opts.Herder.Changes(q)
+		page := s.opts.Herder.ChangeHistory.Changes(q)
 		list = append(list, keep(page.Changes, func(c api.Change) bool { return rights.On(login.SeeConfigs, c.Name) })...)
 		if !page.More {
 			break
