@@ -29,19 +29,27 @@ type Group interface {
 	Restore(ctx context.Context, img *commandv1.Image) error
 }
 
+// NodeManager describes, drains and removes nodes, and transfers the leadership.
+type NodeManager struct {
+	cluster       clusterView
+	leader        Group
+	kafka         Kafka
+	workersWanted func() int
+}
+
 // Cluster describes the cluster.
-func (h *Herder) Cluster(version string) *api.Cluster {
-	i := h.c.Info()
+func (nm *NodeManager) Cluster(version string) *api.Cluster {
+	i := nm.cluster.Info()
 	out := &api.Cluster{
 		ClusterID: i.ClusterId, Version: version, Leader: i.LeaderId, Term: i.Term, Brokers: i.Brokers,
-		EmbeddedBroker: i.EmbeddedBroker, OffsetsTopic: h.kafka.OffsetsTopic, Nodes: []api.Node{},
-		WorkersWanted: h.LoadHistory.WorkersWanted(),
+		EmbeddedBroker: i.EmbeddedBroker, OffsetsTopic: nm.kafka.OffsetsTopic, Nodes: []api.Node{},
+		WorkersWanted: nm.workersWanted(),
 	}
-	if h.kafka.Cluster != nil {
-		out.TopicReplicas = h.kafka.Cluster.Replicas
+	if nm.kafka.Cluster != nil {
+		out.TopicReplicas = nm.kafka.Cluster.Replicas
 	}
 	units, drained := map[string][]string{}, map[string]bool{}
-	h.c.View(func(s *state.State) {
+	nm.cluster.View(func(s *state.State) {
 		for _, a := range s.Assignments() {
 			if a.Worker != "" {
 				units[a.Worker] = append(units[a.Worker], a.Unit.String())
@@ -52,7 +60,7 @@ func (h *Herder) Cluster(version string) *api.Cluster {
 		}
 	})
 	votes := map[string]string{}
-	for _, m := range h.c.Members() {
+	for _, m := range nm.leader.Members() {
 		votes[m.ID] = "learner"
 		if m.Voter {
 			votes[m.ID] = "voter"
@@ -73,22 +81,39 @@ func (h *Herder) Cluster(version string) *api.Cluster {
 }
 
 // RemoveNode takes a node out of the cluster.
-func (h *Herder) RemoveNode(ctx context.Context, id string) error { return h.c.Remove(ctx, id) }
+func (nm *NodeManager) RemoveNode(ctx context.Context, id string) error {
+	return nm.leader.Remove(ctx, id)
+}
 
 // Transfer hands leadership over.
-func (h *Herder) Transfer(ctx context.Context, to string) (*api.Transfer, error) {
-	leader, err := h.c.Transfer(ctx, to)
+func (nm *NodeManager) Transfer(ctx context.Context, to string) (*api.Transfer, error) {
+	leader, err := nm.leader.Transfer(ctx, to)
 	return &api.Transfer{Node: leader}, err
 }
 
 // Drain has a worker run nothing that another can run, or takes that back.
-func (h *Herder) Drain(ctx context.Context, id string, drained bool) error {
-	return h.c.SetDrain(ctx, id, drained)
+func (nm *NodeManager) Drain(ctx context.Context, id string, drained bool) error {
+	return nm.leader.SetDrain(ctx, id, drained)
+}
+
+// imageStore is the part of Cluster that reads and replaces the whole state.
+type imageStore interface {
+	Image(ctx context.Context) (*commandv1.Image, error)
+	Restore(ctx context.Context, img *commandv1.Image) error
+}
+
+// BackupManager makes and restores backups of the cluster's state.
+type BackupManager struct {
+	leader         imageStore
+	kafka          Kafka
+	optional       optionalCluster
+	fingerprints   *fingerprints
+	connectorNames func() []string
 }
 
 // Backup returns the state with all in it that was stored before.
-func (h *Herder) Backup(ctx context.Context, version string) (*api.Backup, error) {
-	img, err := h.c.Image(ctx)
+func (bm *BackupManager) Backup(ctx context.Context, version string) (*api.Backup, error) {
+	img, err := bm.leader.Image(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -109,25 +134,25 @@ func (h *Herder) Backup(ctx context.Context, version string) (*api.Backup, error
 
 // Restore puts a backup in the place of the connectors that are there; when there are some, only by force. A backup that can't be read whole
 // changes nothing.
-func (h *Herder) Restore(ctx context.Context, b *api.Backup, force bool) (*api.Restored, error) {
+func (bm *BackupManager) Restore(ctx context.Context, b *api.Backup, force bool) (*api.Restored, error) {
 	img, err := open(b)
 	if err != nil {
 		return nil, err
 	}
-	if err := h.kafka.Config.Names.Check(img.GetCluster().GetClusterId()); err != nil {
+	if err := bm.kafka.Config.Names.Check(img.GetCluster().GetClusterId()); err != nil {
 		return nil, fault.New(fault.Conflict, "Restore the backup into a new cluster with the same name: %v", err)
 	}
-	if n := len(h.ConnectorManager.Names()); n > 0 && !force {
+	if n := len(bm.connectorNames()); n > 0 && !force {
 		return nil, fault.New(fault.Conflict, "The restore would replace the %d connectors of this cluster: use a new cluster, or set force", n)
 	}
-	notes, err := h.reconcileBackup(ctx, img)
+	notes, err := bm.reconcileBackup(ctx, img)
 	if err != nil {
 		return nil, err
 	}
-	if err := h.c.Restore(ctx, img); err != nil {
+	if err := bm.leader.Restore(ctx, img); err != nil {
 		return nil, err
 	}
-	h.optional.noteChange(ctx, &commandv1.NoteChange{
+	bm.optional.noteChange(ctx, &commandv1.NoteChange{
 		Kind: commandv1.ChangeKind_CHANGE_KIND_RESTORED, Name: img.GetCluster().GetClusterId(),
 		Detail: fmt.Sprintf("backup of %s, %d connectors", b.Created.Format(time.DateTime), len(img.Connectors)),
 	})

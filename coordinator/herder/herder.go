@@ -72,15 +72,18 @@ type Herder struct {
 	// OutsideUsage counts the calls of comparisons, previews and trials.
 	OutsideUsage OutsideUsage
 
+	*BackupManager
 	*ChangeHistory
 	*ComparisonRunner
 	*ConfigValidator
 	*ConnectorManager
+	*Dashboard
 	*DeadLetterManager
 	*EventHistory
 	*FunctionManager
 	*KeyFollower
 	*LoadHistory
+	*NodeManager
 	*OffsetManager
 	*RecordSkipper
 	*RowTracer
@@ -89,81 +92,77 @@ type Herder struct {
 	*TopicReader
 	*TrialRunner
 
-	c        Cluster
-	cluster  clusterView
-	kafka    *kafkaAccess
-	optional optionalCluster
-	notices  *connectorNotices
-	claims   *claims
-
-	links   links
-	audited audited
-
 	pipelines    *pipeline.Service
 	fingerprints *fingerprints
 }
 
 // New makes a herder.
 func New(c Cluster, k Kafka) *Herder {
-	h := &Herder{
-		c:      c,
-		claims: &claims{},
-	}
-	h.cluster = clusterView{c}
-	h.kafka = &kafkaAccess{Kafka: k, cluster: h.cluster}
-	h.optional = optionalCluster{c}
-	h.notices = newConnectorNotices(h.cluster, h.kafka)
+	h := &Herder{}
+	cluster := clusterView{c}
+	access := &kafkaAccess{Kafka: k, cluster: cluster}
+	optional := optionalCluster{c}
+	notices := newConnectorNotices(cluster, access)
+	claimed := &claims{}
 
 	h.ComparisonRunner = &ComparisonRunner{
-		cluster: h.cluster, kafka: h.kafka, optional: h.optional, comparer: &h.Comparer,
+		cluster: cluster, kafka: access, optional: optional, comparer: &h.Comparer,
 	}
 	h.ConfigValidator = newConfigValidator(c)
 	h.SourcePreviewer = &SourcePreviewer{previews: make(chan struct{}, previewsMost)}
 	h.StatusReader = &StatusReader{
-		cluster: h.cluster, notices: h.notices, announced: h.ConfigValidator.announced, prover: h.ComparisonRunner.Prover,
+		cluster: cluster, notices: notices, announced: h.ConfigValidator.announced, prover: h.ComparisonRunner.Prover,
 	}
 	h.FunctionManager = &FunctionManager{
-		cluster: h.cluster, leader: c, progress: h.StatusReader.Progress, outside: &h.OutsideUsage,
+		cluster: cluster, leader: c, progress: h.StatusReader.Progress, outside: &h.OutsideUsage,
 	}
 	h.OffsetManager = &OffsetManager{
-		cluster: h.cluster, leader: c, kafka: h.kafka, optional: h.optional, notices: h.notices, claims: h.claims,
+		cluster: cluster, leader: c, kafka: access, optional: optional, notices: notices, claims: claimed,
 	}
 	h.ConnectorManager = &ConnectorManager{
-		cluster: h.cluster, leader: c, validator: h.ConfigValidator, status: h.StatusReader, notices: h.notices,
-		claims: h.claims,
+		cluster: cluster, leader: c, validator: h.ConfigValidator, status: h.StatusReader, notices: notices,
+		claims: claimed,
 	}
-	h.fingerprints = &fingerprints{cluster: h.cluster, kafka: h.kafka, results: h.ComparisonRunner.Results()}
+	h.fingerprints = &fingerprints{cluster: cluster, kafka: access, results: h.ComparisonRunner.Results()}
 
 	// Pipelines consist of connectors, and changes of connectors must respect their pipelines.
 	members := pipelineCluster{
-		cluster: h.cluster, leader: c, kafka: h.kafka, connectors: h.ConnectorManager, offsets: h.OffsetManager,
-		status: h.StatusReader, validator: h.ConfigValidator, claims: h.claims, fingerprints: h.fingerprints,
+		cluster: cluster, leader: c, kafka: access, connectors: h.ConnectorManager, offsets: h.OffsetManager,
+		status: h.StatusReader, validator: h.ConfigValidator, claims: claimed, fingerprints: h.fingerprints,
 	}
 	h.pipelines = pipeline.NewService(members)
 	h.ConnectorManager.pipelines = h.pipelines
 	h.OffsetManager.markSkipped = h.pipelines.Rollout.MarkSkipped
 
-	h.TopicReader = &TopicReader{cluster: h.cluster, kafka: h.kafka, reads: make(chan struct{}, readersMost)}
+	h.TopicReader = &TopicReader{cluster: cluster, kafka: access, reads: make(chan struct{}, readersMost)}
 	h.DeadLetterManager = &DeadLetterManager{
-		cluster: h.cluster, kafka: h.kafka, topics: h.TopicReader, letters: letters{queues: map[string]*counted{}},
+		cluster: cluster, kafka: access, topics: h.TopicReader, letters: letters{queues: map[string]*counted{}},
 	}
 	h.RecordSkipper = &RecordSkipper{
-		cluster: h.cluster, kafka: h.kafka, status: h.StatusReader, connectors: h.ConnectorManager,
+		cluster: cluster, kafka: access, status: h.StatusReader, connectors: h.ConnectorManager,
 		offsets: h.OffsetManager, pipelines: h.pipelines,
 	}
-	h.KeyFollower = &KeyFollower{cluster: h.cluster, kafka: h.kafka, topics: h.TopicReader, status: h.StatusReader}
+	h.KeyFollower = &KeyFollower{cluster: cluster, kafka: access, topics: h.TopicReader, status: h.StatusReader}
 	h.TrialRunner = &TrialRunner{
-		cluster: h.cluster, kafka: h.kafka, topics: h.TopicReader, function: h.FunctionManager.Function,
+		cluster: cluster, kafka: access, topics: h.TopicReader, function: h.FunctionManager.Function,
 		outside: &h.OutsideUsage,
 	}
 	h.RowTracer = &RowTracer{
 		leader: traceLeader{members, h.pipelines}, topics: h.TopicReader, prover: h.ComparisonRunner.Prover,
 	}
-	h.LoadHistory = &LoadHistory{cluster: h.cluster}
-	h.EventHistory = &EventHistory{cluster: h.cluster, kafka: h.kafka, optional: h.optional}
+	h.LoadHistory = &LoadHistory{cluster: cluster}
+	h.EventHistory = &EventHistory{cluster: cluster, kafka: access, optional: optional}
+	h.NodeManager = &NodeManager{cluster: cluster, leader: c, kafka: k, workersWanted: h.LoadHistory.WorkersWanted}
 	h.ChangeHistory = &ChangeHistory{
-		cluster: h.cluster, leader: c, kafka: h.kafka, optional: h.optional, connectors: h.ConnectorManager,
-		validator: h.ConfigValidator, notices: h.notices, claims: h.claims, drain: h.Drain,
+		cluster: cluster, leader: c, kafka: access, optional: optional, connectors: h.ConnectorManager,
+		validator: h.ConfigValidator, notices: notices, claims: claimed, drain: h.NodeManager.Drain,
+	}
+	h.BackupManager = &BackupManager{
+		leader: c, kafka: k, optional: optional, fingerprints: h.fingerprints, connectorNames: h.ConnectorManager.Names,
+	}
+	h.Dashboard = &Dashboard{
+		cluster: cluster, optional: optional, status: h.StatusReader, load: h.LoadHistory,
+		comparisons: h.ComparisonRunner.Comparisons, outside: &h.OutsideUsage,
 	}
 	return h
 }

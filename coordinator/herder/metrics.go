@@ -24,13 +24,13 @@ var (
 )
 
 // Collect gives the metrics of the whole cluster. It makes sense on the leader.
-func (h *Herder) Collect(emit obs.Emit) {
+func (db *Dashboard) Collect(emit obs.Emit) {
 	targets := map[string]int{"running": 0, "paused": 0, "stopped": 0}
 	tasks := map[string]int{"running": 0, "failed": 0, "unassigned": 0, "restarting": 0, "paused": 0}
 	failed := 0
 	var all []*state.Connector
 	assigned := map[string]int{}
-	h.c.View(func(s *state.State) {
+	db.cluster.View(func(s *state.State) {
 		all = s.Connectors()
 		for _, a := range s.Assignments() {
 			if a.Worker != "" {
@@ -40,8 +40,8 @@ func (h *Herder) Collect(emit obs.Emit) {
 	})
 	for _, c := range all {
 		targets[strings.ToLower(strings.TrimPrefix(c.Target.String(), "TARGET_STATE_"))]++
-		units, kinds := h.cluster.units(c), map[string]int{health.Finding: 0}
-		for _, p := range h.StatusReader.judge(c, units) {
+		units, kinds := db.cluster.units(c), map[string]int{health.Finding: 0}
+		for _, p := range db.status.judge(c, units) {
 			kinds[p.Kind]++
 		}
 		for kind, n := range kinds {
@@ -65,18 +65,18 @@ func (h *Herder) Collect(emit obs.Emit) {
 		emit(metricTasks, float64(n), k)
 	}
 	emit(metricHalves, float64(failed))
-	emit(metricWanted, float64(h.LoadHistory.WorkersWanted()))
-	h.collectWorkers(emit, assigned)
-	h.OutsideUsage.collect(emit)
+	emit(metricWanted, float64(db.load.WorkersWanted()))
+	db.collectWorkers(emit, assigned)
+	db.outside.collect(emit)
 }
 
-func (h *Herder) collectWorkers(emit obs.Emit, assigned map[string]int) {
+func (db *Dashboard) collectWorkers(emit obs.Emit, assigned map[string]int) {
 	workers := map[string]int{"live": 0, "away": 0}
-	for _, n := range h.c.Info().Nodes {
+	for _, n := range db.cluster.Info().Nodes {
 		switch {
 		case !n.Worker:
 			continue
-		case h.c.WorkerAlive(n.Id):
+		case db.cluster.WorkerAlive(n.Id):
 			workers["live"]++
 			emit(metricAssigned, float64(assigned[n.Id]), n.Id)
 		default:

@@ -29,37 +29,50 @@ func Classes() []api.Class {
 	return out
 }
 
+// Dashboard sums up all connectors for the console and the metrics.
+type Dashboard struct {
+	cluster     clusterView
+	optional    optionalCluster
+	status      *StatusReader
+	load        *LoadHistory
+	comparisons func() *api.Comparisons
+	outside     *OutsideUsage
+
+	links   links
+	audited audited
+}
+
 // Overview describes all connectors in a few words each, and the topics that join them.
-func (h *Herder) Overview() *api.Overview {
-	i := h.c.Info()
+func (db *Dashboard) Overview() *api.Overview {
+	i := db.cluster.Info()
 	out := &api.Overview{ClusterID: i.ClusterId, Leader: i.LeaderId, Connectors: []api.Brief{}}
 	for _, n := range i.Nodes {
 		if n.Worker {
 			out.Workers++
-			if h.c.WorkerAlive(n.Id) {
+			if db.cluster.WorkerAlive(n.Id) {
 				out.WorkersAlive++
 			}
 		}
 	}
 	var all []*state.Connector
-	h.c.View(func(s *state.State) { all = s.Connectors() })
-	audited := h.audited.of(all)
+	db.cluster.View(func(s *state.State) { all = s.Connectors() })
+	audited := db.audited.of(all)
 	for _, c := range all {
-		out.Connectors = append(out.Connectors, h.brief(c, audited[c]))
+		out.Connectors = append(out.Connectors, db.brief(c, audited[c]))
 	}
-	out.Links = h.links.of(all)
+	out.Links = db.links.of(all)
 	return out
 }
 
 // Revisions returns the revisions of a connector's endpoints, except that of its logs.
-func (h *Herder) Revisions(name string) (out api.Revisions) {
-	log := h.optional.eventLog()
+func (db *Dashboard) Revisions(name string) (out api.Revisions) {
+	log := db.optional.eventLog()
 	term, _ := log.Term()
 	var event, change uint64
 	if list := log.Events(name); len(list) > 0 {
 		event = list[len(list)-1].Number
 	}
-	h.c.View(func(s *state.State) {
+	db.cluster.View(func(s *state.State) {
 		for _, c := range slices.Backward(s.History()) {
 			if c.Name == name {
 				change = c.Index
@@ -68,8 +81,8 @@ func (h *Herder) Revisions(name string) (out api.Revisions) {
 		}
 	})
 	out.Events = fmt.Sprint(term.Since.UnixMilli(), term.Restored, event, change)
-	out.History = strconv.FormatInt(h.LoadHistory.history.latest(name), 10)
-	for _, c := range h.ComparisonRunner.Comparisons().Comparisons {
+	out.History = strconv.FormatInt(db.load.history.latest(name), 10)
+	for _, c := range db.comparisons().Comparisons {
 		if c.Asked.Source == name || c.Asked.Sink == name {
 			out.Comparisons += fmt.Sprint(c.ID, " ", c.State, " ", len(c.Reports), len(c.Remarks), c.Rows, ";")
 		}
@@ -82,14 +95,14 @@ var severity = []string{"FAILED", "STALLED", "UNASSIGNED", "RESTARTING", "RUNNIN
 
 func worse(a, b string) bool { return slices.Index(severity, a) < slices.Index(severity, b) }
 
-func (h *Herder) brief(c *state.Connector, audited bool) api.Brief {
+func (db *Dashboard) brief(c *state.Connector, audited bool) api.Brief {
 	out := api.Brief{Name: c.Name, Class: c.Config[config.ConnectorClass], Kind: "unknown", Tasks: len(c.TaskConfigs)}
 	if p, ok := connectors.Lookup(out.Class); ok {
 		out.Kind = string(p.Kind)
 	}
-	h.c.View(func(s *state.State) { out.Pipeline = s.PipelineOf(c.Name) })
+	db.cluster.View(func(s *state.State) { out.Pipeline = s.PipelineOf(c.Name) })
 	out.Function, _ = state.FunctionOf(c.Config)
-	units := h.cluster.units(c)
+	units := db.cluster.units(c)
 	head := units[state.PlanningHalf]
 	out.State, out.Problem = head.state, gist(head.s.GetTrace())
 	if audited {
@@ -123,9 +136,9 @@ func (h *Herder) brief(c *state.Connector, audited bool) api.Brief {
 		out.State = "STOPPED"
 	}
 	if out.State == "UNASSIGNED" && out.Problem == "" {
-		out.Problem = h.cluster.nowhere(c)
+		out.Problem = db.cluster.nowhere(c)
 	}
-	out.Problem = cmp.Or(out.Problem, dataProblem(h.StatusReader.judge(c, units)))
+	out.Problem = cmp.Or(out.Problem, dataProblem(db.status.judge(c, units)))
 	out.RecordsPerSecond = round2(sum.RecordsPerSecond)
 	out.LagRecords, out.LagMS = round2(float64(sum.LagRecords)), round2(float64(sum.LagMS))
 	return out

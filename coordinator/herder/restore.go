@@ -14,16 +14,16 @@ import (
 
 // reconcileBackup edits the image of a backup before it is restored, so that no pipeline starts
 // with an older definition than that of its offsets and copies. It returns notes for the user.
-func (h *Herder) reconcileBackup(ctx context.Context, backup *commandv1.Image) ([]string, error) {
+func (bm *BackupManager) reconcileBackup(ctx context.Context, backup *commandv1.Image) ([]string, error) {
 	if len(backup.Pipelines) == 0 {
 		return nil, nil
 	}
-	latest, err := h.fingerprints.read(ctx, backup.GetCluster().GetClusterId())
+	latest, err := bm.fingerprints.read(ctx, backup.GetCluster().GetClusterId())
 	if err != nil {
 		return nil, fault.New(fault.Unavailable, "Nothing was restored, because Kafka must first tell which pipelines "+
 			"have changed after the backup: %v", err)
 	}
-	live, err := h.c.Image(ctx)
+	live, err := bm.leader.Image(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -39,16 +39,16 @@ func clusterRoutes() []route {
 }
 
 func cluster(s *Server, _ *http.Request) (int, any, error) {
-	return http.StatusOK, s.opts.Herder.Cluster(s.opts.Version), nil
+	return http.StatusOK, s.opts.Herder.NodeManager.Cluster(s.opts.Version), nil
 }
 
 func removeNode(s *Server, r *http.Request) (int, any, error) {
-	return http.StatusNoContent, nil, s.opts.Herder.RemoveNode(r.Context(), seg(r, 4))
+	return http.StatusNoContent, nil, s.opts.Herder.NodeManager.RemoveNode(r.Context(), seg(r, 4))
 }
 
 func drain(drained bool) handler {
 	return func(s *Server, r *http.Request) (int, any, error) {
-		return http.StatusAccepted, nil, s.opts.Herder.Drain(r.Context(), seg(r, 4), drained)
+		return http.StatusAccepted, nil, s.opts.Herder.NodeManager.Drain(r.Context(), seg(r, 4), drained)
 	}
 }
 
@@ -59,12 +59,12 @@ func transfer(s *Server, r *http.Request) (int, any, error) {
 			return 0, nil, err
 		}
 	}
-	out, err := s.opts.Herder.Transfer(r.Context(), in.Node)
+	out, err := s.opts.Herder.NodeManager.Transfer(r.Context(), in.Node)
 	return http.StatusOK, out, err
 }
 
 func backup(s *Server, r *http.Request) (int, any, error) {
-	b, err := s.opts.Herder.Backup(r.Context(), s.opts.Version)
+	b, err := s.opts.Herder.BackupManager.Backup(r.Context(), s.opts.Version)
 	return http.StatusOK, b, err
 }
 
@@ -73,6 +73,7 @@ func restoreBackup(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &in); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.Restore(r.Context(), &in, strings.EqualFold(r.URL.Query().Get("force"), "true"))
+	force := strings.EqualFold(r.URL.Query().Get("force"), "true")
+	out, err := s.opts.Herder.BackupManager.Restore(r.Context(), &in, force)
 	return http.StatusOK, out, err
 }

@@ -97,7 +97,7 @@ func form(_ *Server, r *http.Request) (int, any, error) {
 }
 
 func overview(s *Server, _ *http.Request) (int, any, error) {
-	return http.StatusOK, s.board.look(s.opts.Herder), nil
+	return http.StatusOK, s.board.look(s.opts.Herder.Dashboard), nil
 }
 
 func problems(s *Server, r *http.Request) (int, any, error) {
@@ -119,11 +119,11 @@ type board struct {
 }
 
 // look returns the overview, at most overviewEvery old. Nobody may change it.
-func (b *board) look(h *herder.Herder) *api.Overview {
+func (b *board) look(dashboard *herder.Dashboard) *api.Overview {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.last == nil || time.Since(b.at) >= overviewEvery*9/10 {
-		b.last, b.at = h.Overview(), time.Now()
+		b.last, b.at = dashboard.Overview(), time.Now()
 	}
 	return b.last
 }
@@ -167,7 +167,7 @@ func watchOverview(s *Server, w http.ResponseWriter, r *http.Request) {
 	var last *api.Overview
 	spoke := time.Now()
 	for {
-		now := visibleOverview(s.rights(r), s.board.look(s.opts.Herder))
+		now := visibleOverview(s.rights(r), s.board.look(s.opts.Herder.Dashboard))
 		change := connector.addTo(changeOf(last, now), s.opts.Herder)
 		if change != nil {
 			change.ClusterID, change.Leader = now.ClusterID, now.Leader
@@ -216,7 +216,7 @@ func (w *watched) addTo(change *api.OverviewChange, h *herder.Herder) *api.Overv
 	progress, revisions := w.progress, w.revisions
 	if w.name != "" {
 		if now, err := h.StatusReader.Progress(w.name); err == nil {
-			progress, revisions = now, h.Revisions(w.name)
+			progress, revisions = now, h.Dashboard.Revisions(w.name)
 			revisions.Logs, _ = w.logs.Load().(string)
 		}
 	}

@@ -45,7 +45,7 @@ func (n *node) collect(emit obs.Emit) {
 	if n.coord != nil {
 		n.coord.Collect(emit)
 		if l, ok := n.coord.Leader(); ok && l.Self {
-			n.herder.Collect(emit)
+			n.herder.Dashboard.Collect(emit)
 		}
 	}
 	if w := n.worker.Load(); w != nil {
