@@ -18,6 +18,7 @@ var codesWithoutCase = map[connectors.Code]string{
 	connectors.CodeRepairPending:     "it ends by itself, as in TestAdoptionAndChanges",
 	connectors.CodeRepairUnconfirmed: "TestLostLogIsRepaired follows its fix",
 	connectors.CodeTableOwned:        "TestTablesHaveOneOwner follows its fix",
+	connectors.CodeReloadUnconfirmed: "TestLargeReloadWaitsForConfirmation follows its fix",
 	connectors.CodeComparisonOverdue: "it takes ten minutes, so package supervisor tests it with a simulated clock",
 	connectors.CodeAnswersDiffer:     "TestPaddedCopyOfRelease follows its fix",
 	connectors.CodeRowTooLarge:       "TestOversizedRowStopsNoOther follows its fix",
