@@ -205,14 +205,14 @@ func addReverseRoutes(back *api.PipelineSpec, copies planning.Copies, qualified 
 	for _, name := range names {
 		original := copies.Originals[name]
 		homes[name.Schema] = cmp.Or(homes[name.Schema], original.Schema)
-		if original != (definition.TableName{homes[name.Schema], name.Name}) {
+		if original != (definition.TableName{Schema: homes[name.Schema], Name: name.Name}) {
 			back.Routes = append(back.Routes, route(definition.Literal(name.String()), original))
 		}
 	}
 	for _, schema := range slices.Sorted(maps.Keys(homes)) {
 		all := definition.Literal(schema) + ".*"
 		back.Tables = append(back.Tables, all)
-		back.Routes = append(back.Routes, route(all, definition.TableName{homes[schema], "${table}"}))
+		back.Routes = append(back.Routes, route(all, definition.TableName{Schema: homes[schema], Name: "${table}"}))
 	}
 	for _, name := range copies.Existing {
 		if _, copied := copies.Originals[name]; !copied && homes[name.Schema] != "" && !definition.IsOwnTable(name) {

@@ -149,7 +149,7 @@ func (s *Pipelines) Observe(p *stored.Pipeline) status.Observation {
 	}
 	if s.Proofs != nil {
 		for _, proof := range s.Proofs(p.Spec.Name) {
-			o.Proofs[status.CopyID{proof.Source, proof.Sink, proof.Table}] = &proof
+			o.Proofs[status.CopyID{Source: proof.Source, Sink: proof.Sink, Table: proof.Table}] = &proof
 		}
 	}
 	for _, m := range p.Members {

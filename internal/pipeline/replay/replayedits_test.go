@@ -50,7 +50,7 @@ func TestReplayStopsAtEdits(t *testing.T) {
 		"a removed table":        {feed: &stored.Feed{RemovedMS: 5}, gap: gapUnrecorded, start: 5},
 		"an unrecorded edit":     {source: stored.EditTimes{ConfigMS: 5}, gap: gapUnrecorded, start: 5},
 		"an unrecorded target": {
-			source: stored.EditTimes{ConfigMS: 4}, sink: stored.EditTimes{4, 4, 0}, gap: gapJoined, start: 4,
+			source: stored.EditTimes{ConfigMS: 4}, sink: stored.EditTimes{CreatedMS: 4, ConfigMS: 4}, gap: gapJoined, start: 4,
 		},
 	} {
 		p := fixture.Healing(t, strings.Replace(fixture.HidingFile, "name: h", "name: h, origins: [log, load]", 1))

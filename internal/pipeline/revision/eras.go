@@ -22,7 +22,9 @@ import (
 func ParkedEdits(old, next *stored.Pipeline) (edits []stored.InputEdit) {
 	for _, m := range next.With(api.RoleSource) {
 		if former := old.Member(m.Name); former.Config[config.ParkSecret] != "" {
-			edits = append(edits, stored.InputEdit{m, m.Topic(), old.SourcePolicy(former), next.SourcePolicy(m)})
+			edits = append(edits, stored.InputEdit{
+				Reader: m, Topic: m.Topic(), Old: old.SourcePolicy(former), Now: next.SourcePolicy(m),
+			})
 		}
 	}
 	return edits

@@ -49,7 +49,7 @@ func (s *Runner) rangesOf(ctx context.Context, topics []string) (map[string]revi
 		} else if err != nil {
 			return nil, fmt.Errorf("topic %s: %w", topic, err)
 		}
-		ranges[topic] = revision.TopicRange{first, end}
+		ranges[topic] = revision.TopicRange{First: first, End: end}
 	}
 	return ranges, nil
 }

@@ -47,6 +47,8 @@ func (t Task) attributes(table string) trace.SpanStartEventOption {
 
 // Traceparent returns the trace context in a message's headers, or "" if there is no valid one or
 // tracing is off.
+//
+//nolint:contextcheck // the context only carries the span
 func Traceparent(headers []kafka.Header) string {
 	if !Enabled() {
 		return ""
@@ -64,8 +66,6 @@ func parse(traceparent []byte) context.Context {
 }
 
 // format returns a span's context as the value of a header.
-//
-//nolint:contextcheck // the context only carries the span
 func format(span trace.SpanContext) string {
 	carrier := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(trace.ContextWithSpanContext(context.Background(), span), carrier)
@@ -73,8 +73,6 @@ func format(span trace.SpanContext) string {
 }
 
 // startChild returns nil unless the parent is valid and sampled.
-//
-//nolint:contextcheck // the parent is in the message, and not in the task's context
 func (t *tracer) startChild(parent []byte, name string, options ...trace.SpanStartOption) trace.Span {
 	ctx := parse(parent)
 	if !trace.SpanContextFromContext(ctx).IsSampled() {
