@@ -51,7 +51,7 @@ func (d *Blueprint) Expand(l *Layout) []stored.Member {
 	x.addTransactionKeys()
 	x.addReportKeys()
 	placeOnUpgradedWorkers(x.members)
-	placeFormats(x.members, d.postgresDatabase())
+	placeFormats(x.members, d.sharedDatabase())
 	members, _ := WithOldRows(&d.Definition, x.members)
 	members, _ = WithStepColumns(&d.Definition, members)
 	members, _ = WithContracts(&d.Definition, members, l.Secret)

@@ -87,10 +87,11 @@ func (d *Blueprint) inheritSpelling(part string, c definition.Settings) {
 	}
 }
 
-// postgresDatabase returns the database's name if all sources are PostgreSQL and share it, or "".
-func (d *Blueprint) postgresDatabase() (name string) {
+// sharedDatabase returns the name of the database that contains the schemas of all sources, or "".
+// It is also empty if a source's schemas are its databases, as in MySQL.
+func (d *Blueprint) sharedDatabase() (name string) {
 	for i, s := range d.Sources {
-		if s.Endpoint.System != "postgres" || i > 0 && s.Address.Path != name {
+		if s.Endpoint.Source.HomeSchema == "" || i > 0 && s.Address.Path != name {
 			return ""
 		}
 		name = s.Address.Path
