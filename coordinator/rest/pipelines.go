@@ -65,11 +65,12 @@ func pipelineRoutes() []route {
 		},
 		{
 			method: http.MethodGet, path: one + "/parked", handle: listParkedRows, out: ok(api.ParkedRows{}),
-			about: "The rows on which a step has failed, with their keys.",
+			query: []param{{name: "copies", boolean: true, about: "true: also the tables that copies have suspended."}},
+			about: "The suspended rows and tables of steps and targets of events.",
 		},
 		{
 			method: http.MethodPost, path: one + "/parked", handle: retryParkedRows, in: api.ParkedAction{},
-			out: ok(api.ParkedAction{}), about: "Retry parked rows, or skip those that fail again.",
+			out: ok(api.ParkedAction{}), about: "Retry suspended rows, or skip those that fail again.",
 		},
 		{
 			method: http.MethodPost, path: one + "/replay", handle: replayPipeline, in: api.ReplayRequest{},
@@ -225,7 +226,12 @@ func syncPipeline(s *Server, r *http.Request) (int, any, error) {
 }
 
 func listParkedRows(s *Server, r *http.Request) (int, any, error) {
-	out, err := s.opts.Herder.Pipelines().Operations.Parked(r.Context(), seg(r, 3))
+	operations := s.opts.Herder.Pipelines().Operations
+	list := operations.Parked
+	if r.URL.Query().Get("copies") == "true" {
+		list = operations.Suspended
+	}
+	out, err := list(r.Context(), seg(r, 3))
 	return http.StatusOK, out, err
 }
 

@@ -83,6 +83,12 @@ func (c *Client) ParkedRows(ctx context.Context, pipeline string) (out *ParkedRo
 	return out, err
 }
 
+// SuspendedRows is ParkedRows, and also lists the tables that copies have suspended.
+func (c *Client) SuspendedRows(ctx context.Context, pipeline string) (out *ParkedRows, err error) {
+	err = c.Do(ctx, http.MethodGet, pipelinePath(pipeline)+"/parked?copies=true", nil, &out)
+	return out, err
+}
+
 // RetryParkedRows begins a retry of parked rows. The result has the table's full name.
 func (c *Client) RetryParkedRows(ctx context.Context, pipeline string, in ParkedAction) (out *ParkedAction, err error) {
 	err = c.Do(ctx, http.MethodPost, pipelinePath(pipeline)+"/parked", in, &out)

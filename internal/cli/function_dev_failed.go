@@ -73,7 +73,7 @@ func (s *devSession) chooseFailures(all []api.FailedInput) ([]api.FailedInput, e
 	}
 	if len(all) == 0 {
 		return nil, fault.New(fault.NotFound, "no worker knows such a failure of a function in pipeline %s. If millrace "+
-			"pipeline parked list %[1]s shows the row, run millrace pipeline parked retry %[1]s, and try again", s.pipeline)
+			"pipeline suspended list %[1]s shows the row, run millrace pipeline suspended retry %[1]s, and try again", s.pipeline)
 	}
 	if all[0].Waits {
 		all = slices.DeleteFunc(all, func(in api.FailedInput) bool { return !in.Waits })

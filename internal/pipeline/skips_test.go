@@ -10,7 +10,6 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit/fixture"
-	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
@@ -31,8 +30,8 @@ func TestSkipOfATableWithoutParkedRows(t *testing.T) {
 	c := holdingCluster{&memoryCluster{t: t}}
 	c.put(fixture.Healing(t, `{pipeline: p, sources: [{url: 'postgres://u@db/a'}], targets: [{url: 'http://h/'}]}`))
 	_, err := NewService(c).Operations.RetryParked(t.Context(), "p",
-		api.ParkedAction{Action: status.ActionSkip, Table: "b"})
-	if !strings.Contains(fmt.Sprint(err), "no such parked row; millrace pipeline parked list p") {
+		api.ParkedAction{Action: "skip", Table: "b"})
+	if !strings.Contains(fmt.Sprint(err), "no such suspended row; millrace pipeline suspended list p") {
 		t.Error(err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/function/contracts"
+	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -68,7 +69,7 @@ func describeFailure(o *Outcome) string {
 	}
 	verb := "fails on"
 	if o.code != "" {
-		verb = "holds"
+		verb = "suspends"
 	}
 	if o.Key == "" {
 		return fmt.Sprintf("%s %s table %s: %s", who, verb, o.table, o.Reason)
@@ -85,11 +86,5 @@ func FixFor(code connectors.Code, pipeline, table string) string {
 func FixForWaitingTable(pipeline, table string) string {
 	return "The table's changes wait, and continue by themselves when the step succeeds. If the row is wrong, " +
 		"correct it at the source, and discard its failed change with " +
-		shell.Command("millrace pipeline parked skip", pipeline, table)
-}
-
-func fixForParkedRows(pipeline, table, row string) string {
-	return "Correct the step, then run " + shell.Command("millrace pipeline parked retry", pipeline, table) + "\n" +
-		"If the row is wrong, correct it at the source, and discard its failed change with " +
-		shell.Command("millrace pipeline parked skip --row-key "+shell.Word(row), pipeline, table)
+		shell.Command(parked.SkipCommand, pipeline, table)
 }

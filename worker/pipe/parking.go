@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -19,15 +18,8 @@ import (
 	"github.com/millrace/millrace/worker/runner"
 )
 
-const (
-	// parkedKeysMax bounds the parked keys of a table (I8). At the next failure, the table waits.
-	parkedKeysMax = 10_000
-	// causeBytesMax bounds a stored cause. Errors may quote large values.
-	causeBytesMax = 1000
-)
-
 // Parking keeps a failed step from stopping a stream. The failed change goes to a queue in the topic
-// of package parked, and so do the later changes of its table, or with on_error: park, of its key.
+// of package parked, and so do the later changes of its table, or with suspend-row, of its key.
 // The changes of a slow table queue there too (diverting.go). A drain takes them out in order, beside
 // the task's loop (unparking.go).
 //
@@ -295,7 +287,7 @@ func (p *Parking) keysOf(m *kafka.Fetched) (keys []string) {
 func (p *Parking) ownQueue(m *kafka.Fetched, o *Outcome) (id parked.QueueID, ok bool) {
 	id.Table = tableOf(m)
 	if !slices.Contains(p.Settings.ParkSteps, o.step) && !slices.Contains(p.Settings.ParkSteps, "*") ||
-		o.Retriable || o.code != "" || p.parkedKeys(id.Table) >= parkedKeysMax {
+		o.Retriable || o.code != "" || p.parkedKeys(id.Table) >= parked.RowsMax {
 		return id, false
 	}
 	if keys := p.keysOf(m); len(keys) == 1 && !isWhole(&p.Settings, id.Table) {
@@ -389,7 +381,7 @@ func (p *Parking) noteFailure(q *parked.Queue, o *Outcome) {
 		q.FailedTable = o.table
 	}
 	q.Code, q.Busy = o.code, o.Busy
-	q.Step, q.Row, q.Cause = o.step, o.Key, strings.ToValidUTF8(cause[:min(len(cause), causeBytesMax)], "")
+	q.Step, q.Row, q.Cause = o.step, o.Key, parked.CutCause(cause)
 }
 
 // markSync tells the sinks that a sync event has overtaken waiting changes.

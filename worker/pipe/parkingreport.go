@@ -36,9 +36,9 @@ func (p *Parking) report() {
 		case listed[q.Table]:
 			continue
 		default:
-			listed[q.Table], f.Code = true, connectors.CodeRowsParked
-			f.Message = fmt.Sprintf("%s (parked rows of the table: %d)", f.Message, p.parkedKeys(q.Table))
-			f.Fix = fixForParkedRows(p.Pipeline, q.Table, q.Row)
+			listed[q.Table] = true
+			rows := parked.SuspendedRows{Table: q.Table, Count: p.parkedKeys(q.Table), Row: q.Row, Cause: f.Message}
+			f = rows.Finding(p.Pipeline)
 		}
 		found = append(append(found, f), describeRenamed(q, f.Fix)...)
 		for _, table := range q.Shared {

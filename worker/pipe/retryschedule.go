@@ -2,30 +2,20 @@ package pipe
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/function/parked"
-	"github.com/millrace/millrace/internal/network/backoff"
 )
-
-// parkedRetryDelay is the time between two retries of a waiting table.
-var parkedRetryDelay = backoff.Policy{Min: time.Second, Max: 15 * time.Second}
-
-// request asks for the retry of the queues that match.
-type request api.ParkedAction
 
 // retrySchedule says when a queue gets its next drain. A table's queue is retried by itself. A key's
 // queue is retried on request, and at the task's start.
 type retrySchedule struct {
 	mu       sync.Mutex // guards: requests
-	requests []request
+	requests []parked.Request
 
 	due map[parked.QueueID]plannedRetry
 	// failures counts the retries of each queue since a change has passed.
@@ -39,7 +29,7 @@ type plannedRetry struct {
 
 func newRetrySchedule() *retrySchedule {
 	return &retrySchedule{
-		requests: []request{{}}, // a new task may have a corrected step
+		requests: []parked.Request{{}}, // a new task may have a corrected step
 		due:      map[parked.QueueID]plannedRetry{}, failures: map[parked.QueueID]int{},
 	}
 }
@@ -53,7 +43,7 @@ func (s *retrySchedule) atOnce(id parked.QueueID, maySkip bool) {
 // end of the failed call, which may have taken longer than the delay.
 func (s *retrySchedule) afterFailure(id parked.QueueID, notBefore time.Duration) {
 	if _, isRequested := s.due[id]; id.Key == "" && !isRequested {
-		s.due[id] = plannedRetry{at: time.Now().Add(max(notBefore, parkedRetryDelay.Delay(s.failures[id])))}
+		s.due[id] = plannedRetry{at: time.Now().Add(max(notBefore, parked.RetryDelay().Delay(s.failures[id])))}
 		s.failures[id]++
 	}
 }
@@ -73,9 +63,9 @@ func (s *retrySchedule) applyRequests(log *parked.Log) {
 	for _, r := range requests {
 		queues := log.Queues()
 		// The leader refuses an ambiguous skip, but a second row may have failed since.
-		skips := r.Action == "skip" && (r.Key == "" || parked.CountRows(queues, r.Table, r.Key) == 1)
+		skips := r.Skips() && (r.Key == "" || parked.CountRows(queues, r) == 1)
 		for _, q := range queues {
-			if q.Matches(r.Table, r.Key) {
+			if r.Selects(q.Table, q.Row) {
 				s.atOnce(q.QueueID, skips && (q.Key != "" || q.Cause != ""))
 			}
 		}
@@ -104,9 +94,9 @@ func (s parkingSignals) Signal(ctx context.Context, kind, data string) error {
 		}
 		return s.next.Signal(ctx, kind, data)
 	}
-	var r request
-	if err := json.Unmarshal([]byte(data), &r); err != nil {
-		return fmt.Errorf("the signal's data is invalid: %w", err)
+	r, err := parked.DecodeRequest(data)
+	if err != nil {
+		return err
 	}
 	s.parking.retries.mu.Lock()
 	defer s.parking.retries.mu.Unlock()

@@ -287,7 +287,7 @@ func (p *Parking) settle(ctx context.Context, d *drain, m *kafka.Fetched, o *Out
 		err = p.rewind(ctx, d)
 		d.splitFirst()
 	case isBehindKey && keyQueue.Key == "":
-		err = p.stopDrain(ctx, d, &Outcome{Reason: "its next change must follow a parked row"})
+		err = p.stopDrain(ctx, d, &Outcome{Reason: "its next change must follow a suspended row"})
 	case isBehindKey:
 		msgs, err = p.divert(ctx, keyQueue, m, arrival{})
 		return msgs, true, err

@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/worker/runner"
 )
 
 // retryDelay is the time between two catch-ups. Tests shorten it.
-var retryDelay = backoff.Policy{Min: time.Second, Max: 15 * time.Second}
+var retryDelay = parked.RetryDelay()
 
 const (
 	// catchUpTurn is how long a catch-up and the normal reading each use the sink before the other gets it.
@@ -194,7 +194,7 @@ func (c *catcher) heal(t *table, earliest int64) {
 	}
 	stuck := h.Next < earliest || h.obsolete && h.Next < healed
 	if stuck && (healed >= earliest || t.Gone > 0 && healed == t.Gone-1) {
-		c.Logger.Warn("the sink skips the held records of a table that was reloaded or dropped",
+		c.Logger.Warn("the sink skips the waiting records of a table that was reloaded or dropped",
 			"table", t.Name, "cause", cmp.Or(h.Cause, causeLost))
 		h.Next, h.obsolete = max(healed, earliest), false
 		if h.Limited {
@@ -280,7 +280,7 @@ func (c *catcher) advanceHolds(reached map[kafka.TopicPartition]int64) (more boo
 			h.Closed, c.tables.urgent = true, true
 			c.tables.holdChanges++
 			c.tables.touch(t)
-			c.Logger.Info("a held table has caught up", "topic", t.tp.Topic, "table", t.Name)
+			c.Logger.Info("a table has caught up", "topic", t.tp.Topic, "table", t.Name)
 		}
 		more = more || h.stop == endless && !h.Closed
 	}

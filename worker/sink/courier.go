@@ -190,7 +190,7 @@ func (c *courier) passesParked(ctx context.Context, t *table, r *rows, i int) (b
 	case index == 0:
 		return true, nil
 	case lot.isFull(t, k, m.Offset):
-		return false, c.l.holder.holdBehindParked(ctx, t, m, "a change beyond the limit of parked changes")
+		return false, c.l.holder.holdBehindParked(ctx, t, m, "a change beyond the limit for suspended rows")
 	}
 	lot.add(t, key, at)
 	c.mustSave = true

@@ -104,7 +104,7 @@ func TestKeylessChangeAndRenameWaitForParkedKeys(t *testing.T) {
 	r.sendGroup("c", "x2")
 	r.sendGroup("d", "z1")
 	r.has("abcd", "a:y1 d:z1")
-	r.reports("waits for the table's parked rows")
+	r.reports("waits for the table's suspended rows")
 	r.setBroken("x1", false)
 	r.start()
 	r.has("a", "a:y1 a:x1 a:x2 a:-")

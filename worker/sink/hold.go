@@ -49,9 +49,6 @@ type hold struct {
 	count      heldCount
 }
 
-// causeMax bounds a cause, in bytes. Errors may quote large values.
-const causeMax = 1000
-
 // openHold returns nil unless the table is paused, suspended or catching up.
 func (t *table) openHold() *hold {
 	if n := len(t.Holds); n > 0 && !t.Holds[n-1].Closed {

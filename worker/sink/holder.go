@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/contracts"
+	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
@@ -160,7 +161,7 @@ func (hr *holder) causeText(cause error) string {
 	if hide := hr.Settings.Dead.Hide; hide != nil {
 		cause = hide(cause)
 	}
-	return cutText(cause.Error(), causeMax)
+	return parked.CutCause(cause.Error())
 }
 
 // suspendBlocked suspends the table that an error of the batch names. It returns other errors.
@@ -210,6 +211,6 @@ func (hr *holder) holdRename(ctx context.Context, t *table, m *kafka.Fetched) er
 
 // holdBehindParked holds a table at a message that must not overtake its parked changes.
 func (hr *holder) holdBehindParked(ctx context.Context, t *table, m *kafka.Fetched, what string) error {
-	cause := fmt.Errorf("%s waits for the table's parked rows", what)
+	cause := fmt.Errorf("%s waits for the table's suspended rows", what)
 	return hr.suspend(ctx, t, m, connectors.WithCode(cause, connectors.CodeRowsParked, ""))
 }

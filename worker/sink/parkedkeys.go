@@ -5,21 +5,18 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"iter"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
 // The limits of one table's parked changes (I8). Beyond them, the whole table waits.
 const (
-	parkedKeysMax    = 10_000
 	parkedChangesMax = 100_000
 	changesPerKeyMax = 1_000
 )
@@ -100,7 +97,7 @@ func (p *parkedKeys) isFull(t *table, k *parkedKey, offset int64) bool {
 		return false
 	case k != nil && len(k.Changes) >= changesPerKeyMax:
 		return k.Changes[0].Offset < offset
-	case k == nil && len(entry.keys) >= parkedKeysMax, entry.changes >= parkedChangesMax:
+	case k == nil && len(entry.keys) >= parked.RowsMax, entry.changes >= parkedChangesMax:
 		return p.hasBefore(t, offset)
 	}
 	return false
@@ -182,22 +179,20 @@ func (p *parkedKeys) oldest(t *table) (oldest *parkedKey) {
 	return oldest
 }
 
-func (p *parkedKeys) describe(k *parkedKey) string {
-	cause := cmp.Or(k.Cause, "Parked changes of table "+k.Table+" are catching up")
-	return fmt.Sprintf("%s (parked rows of the table: %d)", cause, len(p.of(k.table)))
+// describe sums up a table's parked keys. k is the oldest.
+func (p *parkedKeys) describe(k *parkedKey) parked.SuspendedRows {
+	return parked.SuspendedRows{
+		Table: k.Table, Count: len(p.of(k.table)), Row: k.Row, InInput: true,
+		Cause: cmp.Or(k.Cause, "Suspended rows of table "+k.Table+" are catching up"),
+	}
 }
 
 // findings returns one finding for each table.
 func (p *parkedKeys) findings(pipeline string) (found []connectors.Finding) {
 	for t := range p.tables {
-		k := p.oldest(t)
-		found = append(found, connectors.Finding{
-			Code: connectors.CodeRowsParked, Table: t.Name, Source: t.Source, Message: p.describe(k),
-			Fix: "Correct the cause before Kafka deletes the changes, then run " +
-				shell.Command("millrace pipeline parked retry", pipeline, t.Name) + "\n" +
-				"If the row is wrong, correct it at the source, and discard its failed change with " +
-				shell.Command("millrace pipeline parked skip --row-key "+shell.Word(k.Row), pipeline, t.Name),
-		})
+		f := p.describe(p.oldest(t)).Finding(pipeline)
+		f.Source = t.Source
+		found = append(found, f)
 	}
 	return found
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/function/contracts"
+	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/pipe"
@@ -75,7 +76,7 @@ func (c *catalog) progressOf(t *table, at int64) *clusterv1.TableProgress {
 	}
 	p.State = string(state)
 	if k := c.parked.oldest(t); k != nil && h == nil { // the cause keeps the leader from trimming the topic
-		p.Cause, p.HeldSinceUnixMs = c.parked.describe(k), k.SinceMS
+		p.Cause, p.HeldSinceUnixMs = c.parked.describe(k).String(), k.SinceMS
 	}
 	return p
 }
@@ -122,11 +123,11 @@ func (c *catalog) findingOf(t *table, h *hold) connectors.Finding {
 	if f.Code == connectors.CodeRowRejected {
 		f.Message = cause
 		f.Fix = "The table's changes wait, and continue by themselves when the target accepts this one. If it never " +
-			"will, discard it with " + shell.Command("millrace pipeline parked skip", c.Pipeline, t.Name)
+			"will, discard it with " + shell.Command(parked.SkipCommand, c.Pipeline, t.Name)
 		return f
 	}
 	if f.Code == connectors.CodeRowsParked {
-		what, f.Fix = "table "+t.Name, "Retry or skip the rows in "+shell.Command("millrace pipeline parked list", c.Pipeline)
+		what, f.Fix = "table "+t.Name, "Retry or skip the rows in "+shell.Command(parked.ListCommand, c.Pipeline)
 	} else if t.Name != "" && f.Code == connectors.CodeTableLocked {
 		what, f.Fix = "table "+t.Name, "end the transaction that holds the lock; the sink then continues by itself"
 	} else if t.Name != "" && c.Settings.Events { // a reload would not replace the changes

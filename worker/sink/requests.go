@@ -2,19 +2,15 @@ package sink
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"sync"
 	"sync/atomic"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 )
-
-const skipAction = "skip"
 
 // requests has the signals that the loop has not served yet. It is safe for concurrent use.
 type requests struct {
@@ -22,7 +18,7 @@ type requests struct {
 	canSkip bool
 	// keepsActions is true if the loop calls takeActions.
 	keepsActions bool
-	// actions has each api.ParkedAction as a key.
+	// actions has each parked.Request as a key.
 	actions sync.Map
 	// toSkip has the tables whose failed change a user wants to skip, each with the row's key or "".
 	toSkip sync.Map
@@ -41,11 +37,14 @@ func (r *requests) Signal(_ context.Context, kind, data string) error {
 	if kind == guard.RequestSignal && r.saved != nil {
 		return r.saved.signal(data)
 	}
-	var action api.ParkedAction
-	if !r.canSkip || kind != parked.RetrySignal || json.Unmarshal([]byte(data), &action) != nil {
+	if !r.canSkip || kind != parked.RetrySignal {
 		return errors.New("the task does not support this signal")
 	}
-	if action.Action == skipAction {
+	action, err := parked.DecodeRequest(data)
+	if err != nil {
+		return err
+	}
+	if action.Skips() {
 		r.toSkip.Store(action.Table, action.Key)
 	}
 	if r.keepsActions {
@@ -54,10 +53,10 @@ func (r *requests) Signal(_ context.Context, kind, data string) error {
 	return nil
 }
 
-func (r *requests) takeActions() (all []api.ParkedAction) {
+func (r *requests) takeActions() (all []parked.Request) {
 	for key := range r.actions.Range {
 		r.actions.Delete(key)
-		if action, ok := key.(api.ParkedAction); ok {
+		if action, ok := key.(parked.Request); ok {
 			all = append(all, action)
 		}
 	}

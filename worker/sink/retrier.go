@@ -81,11 +81,11 @@ func (r *retrier) serveRequests() {
 	for _, action := range r.l.requests.takeActions() {
 		r.l.holder.retryAt, r.notBefore, r.keysAt = time.Time{}, time.Time{}, time.Time{}
 		for k := range r.l.tables.parked.all() {
-			if k.Table != action.Table || action.Key != "" && action.Key != k.Row {
+			if !action.Selects(k.Table, k.Row) {
 				continue
 			}
 			k.awaitsUser, k.retryAt = false, time.Time{}
-			if action.Action == skipAction {
+			if action.Skips() {
 				k.discardsBefore = k.Changes[len(k.Changes)-1].Offset + 1
 			}
 		}

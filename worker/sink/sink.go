@@ -105,7 +105,7 @@ func Run(
 	defer notes.Close()
 	hasCourier := d.Pipeline != "" && d.Settings.Events && needsCourier(task, function)
 	if d.Settings.ParkRows && !hasCourier && !takesTransactions(function) {
-		return errors.New("this sink cannot hold back single rows: remove on_error from its target")
+		return errors.New("this sink cannot suspend single rows: remove on_error from its target")
 	}
 	if d.Pipeline != "" && canHold(task) || hasCourier {
 		d.Settings.StepRetry = runner.StepPatience

@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/function/whole"
@@ -33,14 +31,14 @@ type transactionProblems struct {
 
 // serveRequests retries the matching transactions. A skip applies to all parked ones, and to the
 // first other one.
-func (p *transactionProblems) serveRequests(actions []api.ParkedAction) {
+func (p *transactionProblems) serveRequests(actions []parked.Request) {
 	for _, action := range actions {
 		isFirst := true
 		for _, t := range p.queue.Problems() {
-			if t.Tables[0] != action.Table || action.Key != "" && action.Key != t.ID {
+			if !action.Selects(t.Tables[0], t.ID) {
 				continue
 			}
-			maySkip := action.Action == skipAction && (isFirst || p.queue.IsParked(t))
+			maySkip := action.Skips() && (isFirst || p.queue.IsParked(t))
 			isFirst = isFirst && p.queue.IsParked(t)
 			if p.queue.Retry(time.Now(), t, maySkip) {
 				p.noteSkip(t)
@@ -128,11 +126,9 @@ func (p *transactionProblems) findingOf(t *whole.Transaction) connectors.Finding
 		f.Fix = "Later transactions of its tables wait, and continue by themselves when the function succeeds"
 	}
 	if p.queue.IsParked(t) {
-		f.Fix = "Correct the function, then run " + shell.Command("millrace pipeline parked retry", p.Pipeline, f.Table)
+		f.Fix = "Correct the function, then run " + shell.Command(parked.RetryCommand, p.Pipeline, f.Table)
 	}
-	f.Fix += "\nTo discard the whole transaction, run " +
-		shell.Command("millrace pipeline parked skip --row-key "+shell.Word(t.ID), p.Pipeline, f.Table)
-	text := p.Secrets.Error(errors.New(f.Message)).Error()
-	f.Message = strings.ToValidUTF8(text[:min(len(text), causeMax)], "\uFFFD")
+	f.Fix += "\nTo discard the whole transaction, run " + parked.SkipRowCommand(p.Pipeline, f.Table, t.ID)
+	f.Message = parked.CutCause(p.Secrets.Error(errors.New(f.Message)).Error())
 	return f
 }

@@ -96,7 +96,7 @@ func (r *maskRun) requireNoSecretInTargets() {
 		requireMasked(r.t, "table "+table.name, dumpOf(r.t, r.copied, r.copied.quote(table.name)))
 	}
 	requireMasked(r.t, "the target of events", r.events.all())
-	for _, args := range [][]string{{"status", "p", "--json"}, {"parked", "list", "p"}} {
+	for _, args := range [][]string{{"status", "p", "--json"}, {"suspended", "list", "p"}} {
 		out, _ := r.pipeline(args...).CombinedOutput()
 		requireMasked(r.t, args[0], string(out))
 	}
@@ -147,13 +147,13 @@ func TestHeldTablesContinue(t *testing.T) {
 	r.wait("p")
 
 	r.write("ALTER TABLE users ALTER deleted TYPE boolean USING deleted <> 0")
-	r.requireHeld("Step 2 holds table public.users", "column deleted has changed from number to boolean")
-	r.requireRefusal("holds the whole table", "parked", "skip", "p", "users")
+	r.requireHeld("Step 2 suspends table public.users", "column deleted has changed from number to boolean")
+	r.requireRefusal("suspends the whole table", "suspended", "skip", "p", "users")
 	r.copied.expect(t, "SELECT count(*) FROM users", "2")
 	apply("", "email", "users", "!row.deleted")
 
 	r.write("ALTER TABLE users RENAME email TO mail", "INSERT INTO users VALUES (4, 'secret-6', NULL, false)")
-	r.requireHeld("Step 1 holds table public.users", "column mail in place of email")
+	r.requireHeld("Step 1 suspends table public.users", "column mail in place of email")
 	r.Kill()
 	r.start()
 	output(t, r.pipeline("reload", "p"))
@@ -192,16 +192,16 @@ func TestContractsBehindTheSource(t *testing.T) {
 	}
 	apply("name", "pin", "row.vip == 1")
 	r.write("ALTER TABLE users RENAME name TO title", "UPDATE users SET title = 'Anna'")
-	r.requireHeld("Step 1 holds table public.users", "column title in place of name")
+	r.requireHeld("Step 1 suspends table public.users", "column title in place of name")
 	apply("title", "pin", "row.vip == 1")
 	r.copied.expect(t, "SELECT user_title FROM orders", "Anna")
 
 	r.write("ALTER TABLE cards RENAME pin TO code", "INSERT INTO cards VALUES (2, 'secret-2', 1)")
-	r.requireHeld("holds table public.cards", "column code in place of pin")
+	r.requireHeld("suspends table public.cards", "column code in place of pin")
 	apply("title", "code", "row.vip == 1")
 
 	r.write("ALTER TABLE cards ALTER vip TYPE boolean USING vip = 1", "INSERT INTO cards VALUES (3, 'secret-3', true)")
-	r.requireHeld("The condition in when holds table public.cards", "from number to boolean")
+	r.requireHeld("The condition in when suspends table public.cards", "from number to boolean")
 	apply("title", "code", "row.vip == true")
 	r.copied.expect(t, "SELECT string_agg(code, ' ') FROM cards", "*** *** ***")
 	if got := r.events.all(); strings.Count(fmt.Sprint(got), `"INSERT"`) != 2 {
@@ -252,7 +252,7 @@ func TestEditsFollowSwaps(t *testing.T) {
 
 	r.write("ALTER TABLE a RENAME TO x; ALTER TABLE b RENAME TO a; ALTER TABLE x RENAME TO b",
 		"INSERT INTO b VALUES (3, 'secret-3', 'Cleo')", "INSERT INTO a VALUES (2, 'Ulm')")
-	r.requireHeld("holds table public.")
+	r.requireHeld("suspends table public.")
 	apply("b", "nick")
 	r.copied.expect(t, "SELECT string_agg(nick || pin, ' ' ORDER BY id) FROM b", "***Anna ***Bert ***Cleo")
 	r.copied.expect(t, "SELECT count(city) FROM a", "2")
@@ -260,7 +260,7 @@ func TestEditsFollowSwaps(t *testing.T) {
 	r.write("ALTER TABLE b RENAME TO members", "INSERT INTO members VALUES (4, 'secret-4', 'Dora')")
 	r.requireHeld("renamed from public.b")
 	output(t, r.pipeline("accept", "p", "members"))
-	r.requireHeld("The setting protect holds the row")
+	r.requireHeld("The setting protect suspends the row")
 	apply("members", "nick")
 	r.requireNoSecret()
 }
@@ -307,7 +307,7 @@ func TestProtect(t *testing.T) {
 	}
 
 	r.write("ALTER TABLE users ADD login text", "UPDATE users SET login = email WHERE id = 1")
-	r.requireHeld("The setting protect holds the row id=1 of table public.users", "in column login")
+	r.requireHeld("The setting protect suspends the row id=1 of table public.users", "in column login")
 	r.deployBody(mask + "; c.replace('login', lambda _: '***')")
 	r.wait("p")
 	r.write("UPDATE users SET email = 'Bonn' WHERE id = 2")

@@ -164,7 +164,7 @@ func TestFromFailureToFix(t *testing.T) {
 			}
 			output(t, inFolder(deploy...))
 			if strings.Contains(p.use, "park") {
-				output(t, r.pipeline("parked", "retry", "shop"))
+				output(t, r.pipeline("suspended", "retry", "shop"))
 			}
 			r.wait("shop")
 		})

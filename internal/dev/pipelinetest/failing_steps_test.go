@@ -56,7 +56,7 @@ func TestFailingSteps(t *testing.T) {
 	n.Kill()
 	n.start()
 	n.awaitStatus("p", "public.orders ship: suspended", "check the service that the function calls")
-	output(t, n.pipeline("parked", "skip", "--target", "ship", "p", "public.orders"))
+	output(t, n.pipeline("suspended", "skip", "--target", "ship", "p", "public.orders"))
 	n.awaitStatus("p", "public.orders ship: streaming", "public.orders for target ship: row id=1")
 	execute(t, source.db, "INSERT INTO orders VALUES (2)")
 	n.awaitStatus("p", "public.orders ship: suspended")
@@ -75,10 +75,10 @@ func TestFailingSteps(t *testing.T) {
 	}
 
 	// The status advises to correct the row, and to skip the failed change.
-	n.awaitStatus("p", "millrace pipeline parked skip --target copy --row-key id=1 p public.toys")
+	n.awaitStatus("p", "millrace pipeline suspended skip --target copy --row-key id=1 p public.toys")
 	execute(t, source.db, "UPDATE toys SET age = '1' WHERE id = 1")
 	testkit.Eventually(t, time.Minute, "the skip", func() error {
-		return n.pipeline("parked", "skip", "--target", "copy", "--row-key", "id=1", "p", "public.toys").Run()
+		return n.pipeline("suspended", "skip", "--target", "copy", "--row-key", "id=1", "p", "public.toys").Run()
 	})
 	awaitRows(t, tg.sql, "SELECT id, age FROM toys", "1 1", "2 2")
 
@@ -123,9 +123,9 @@ func TestParkedRowsOfFunctionTarget(t *testing.T) {
 		INSERT INTO orders VALUES (2, 'good')`)
 	n.awaitStatus("p", "row id=1 of table public.orders")
 	output(t, n.pipeline("table", "reload", "p", "orders"))
-	n.awaitStatus("p", "must follow a parked row")
+	n.awaitStatus("p", "must follow a suspended row")
 	check(t, os.Remove(refusal))
-	output(t, n.pipeline("parked", "retry", "p"))
+	output(t, n.pipeline("suspended", "retry", "p"))
 	n.wait("p")
 	var calls []string
 	for _, call := range shipped.all() {

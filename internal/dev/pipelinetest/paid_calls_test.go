@@ -124,7 +124,7 @@ func TestQueuedChangesArrive(t *testing.T) {
 	apply("queue")
 	n.wait("p")
 	fillQueue()
-	if out := string(output(t, n.pipeline("parked", "list", "p"))); !strings.Contains(out, "nothing has failed") {
+	if out := string(output(t, n.pipeline("suspended", "list", "p"))); !strings.Contains(out, "nothing has failed") {
 		t.Errorf("the list of parked rows is:\n%s", out)
 	}
 	output(t, n.pipeline("reload", "p"))

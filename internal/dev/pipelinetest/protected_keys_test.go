@@ -36,7 +36,7 @@ func TestProtectedKeys(t *testing.T) {
 		('o', 'secret-O''B, "Jr"', 'secret-<&>', 13), ('o', 'xy', NULL, 13)`)
 	parkedKeys := func() (keys []string) {
 		var list api.ParkedRows
-		check(t, json.Unmarshal(output(t, r.pipeline("parked", "list", "p", "--json")), &list))
+		check(t, json.Unmarshal(output(t, r.pipeline("suspended", "list", "p", "--json")), &list))
 		for _, row := range list.Rows {
 			if keys = append(keys, row.Key); !strings.HasPrefix(row.Key, "org=o, who=(protected:") {
 				t.Errorf("a parked row has the key %s", row.Key)
@@ -51,7 +51,7 @@ func TestProtectedKeys(t *testing.T) {
 			t.Errorf("the row %s must be %s:\n%s", key, want, out)
 		}
 	}
-	r.requireHeld("parked rows of the table: 4")
+	r.requireHeld("suspended rows of the table: 4")
 	keys := parkedKeys()
 	requireVerdict("o,secret-b", "rejected")
 	requireVerdict(`o,"secret-O'B, ""Jr"""`, "rejected")
@@ -74,14 +74,14 @@ func TestProtectedKeys(t *testing.T) {
 		t.Errorf("got the tests %v for the rows %v", tests, keys)
 	}
 
-	output(t, r.pipeline("parked", "skip", "p", "acc", "--row-key", keys[0]))
-	r.requireHeld("parked rows of the table: 3")
+	output(t, r.pipeline("suspended", "skip", "p", "acc", "--row-key", keys[0]))
+	r.requireHeld("suspended rows of the table: 3")
 	if left := parkedKeys(); strings.Join(left, ";") != strings.Join(keys[1:], ";") {
 		t.Errorf("the skip of the first row in %q has left %q", keys, left)
 	}
 
 	r.write(`INSERT INTO acc VALUES ('o', 'secret-plain,"q"', NULL, 15)`)
-	r.requireHeld("The setting protect holds the row org=o, who=(protected:")
+	r.requireHeld("The setting protect suspends the row org=o, who=(protected:")
 	requireVerdict(`o,"secret-plain,""q"""`, "rejected")
 	requireVerdict("o,secret-c", "waiting")
 	r.requireNoSecret()

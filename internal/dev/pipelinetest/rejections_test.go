@@ -147,7 +147,7 @@ func (r *rejectionRun) killWorker() {
 }
 
 func (r *rejectionRun) skip() {
-	output(r.t, r.pipeline("parked", "skip", "p", "orders", "--row-key", r.rowKey()))
+	output(r.t, r.pipeline("suspended", "skip", "p", "orders", "--row-key", r.rowKey()))
 }
 
 func (r *rejectionRun) retry() {
@@ -156,7 +156,7 @@ func (r *rejectionRun) retry() {
 		if slices.Contains(r.delivered(), "orders INSERT 2") { // a restart retries too
 			return nil
 		}
-		return r.pipeline("parked", "retry", "p").Run()
+		return r.pipeline("suspended", "retry", "p").Run()
 	})
 }
 
@@ -218,9 +218,9 @@ func TestManyRejectedRows(t *testing.T) {
 				SELECT i, CASE i %% 50 WHEN 7 THEN 'bad' ELSE 'good' END, '' FROM generate_series(1, %d) i;
 				UPDATE orders SET status = 'good'; INSERT INTO other SELECT * FROM orders ORDER BY id`, rows))
 			r.awaitChange(fmt.Sprint("other INSERT ", rows))
-			r.awaitStatus("p", "row id=7 of", map[string]string{"park": "parked rows of the table: 60"}[onError])
+			r.awaitStatus("p", "row id=7 of", map[string]string{"park": "suspended rows of the table: 60"}[onError])
 			r.reject(false)
-			_ = r.pipeline("parked", "retry", "p").Run() // a table may have caught up already
+			_ = r.pipeline("suspended", "retry", "p").Run() // a table may have caught up already
 			r.wait("p")
 			seen := map[string]bool{}
 			for _, change := range r.changes() {

@@ -38,8 +38,8 @@ func TestSkipForOneTarget(t *testing.T) {
 	n.wait("p")
 	execute(t, source.db, "INSERT INTO a VALUES (1, 'bad')")
 	n.awaitStatus("p", "skip --target one p public.a", "skip --target two --row-key id=1 p public.a")
-	says("skip --target two p public.a", "pipeline", "parked", "skip", "p", "a")
-	output(t, n.pipeline("parked", "skip", "--target", "one", "p", "public.a"))
+	says("skip --target two p public.a", "pipeline", "suspended", "skip", "p", "a")
+	output(t, n.pipeline("suspended", "skip", "--target", "one", "p", "public.a"))
 	n.awaitStatus("p", "public.a one: streaming")
 
 	const mask = `{mapping: "row.change('status', 'masked')"}`
@@ -66,7 +66,7 @@ func TestCopyLacksSkippedChange(t *testing.T) {
 	for _, table := range []string{"public.a", "public.b"} {
 		execute(t, source.db, "INSERT INTO "+table+" VALUES (1, 'bad')")
 		n.awaitStatus("p", "row id=1 of table "+table)
-		output(t, n.pipeline("parked", "skip", "p", table))
+		output(t, n.pipeline("suspended", "skip", "p", table))
 		n.awaitStatus("p", "discarded changes of table "+table)
 	}
 	n.Kill()

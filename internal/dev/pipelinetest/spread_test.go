@@ -292,7 +292,7 @@ func TestEventsSpreadOverTasks(t *testing.T) {
 			execute(t, r.shards[2].db, fmt.Sprintf("INSERT INTO orders VALUES (9, '%s')", queue.padding))
 			r.awaitSingleTask("main", spread.WaitingRows)
 			queue.reject(false)
-			r.command("parked", "retry", "copy", "orders")
+			r.command("suspended", "retry", "copy", "orders")
 			queue.want['9'] = []string{"orders INSERT 9"}
 			queue.requireChanges()
 		})

@@ -127,9 +127,25 @@ func (r tableRun) suspendOrders() {
 	r.restart()
 	r.requireOthersFlow("during_suspension")
 	r.awaitState("orders", "suspended")
+	r.requireOrdersListed()
 	r.write("UPDATE orders SET price = 0 WHERE id = 5")
 	r.command("table", "reload", "copy", "orders")
 	r.awaitState("orders", "streaming")
+}
+
+// requireOrdersListed checks what pipeline suspended says about a table that a copy has rejected.
+func (r tableRun) requireOrdersListed() {
+	r.await("orders in the list", func() bool {
+		list, _ := r.pipeline("suspended", "list", "copy").Output()
+		return strings.Contains(string(list), "public.orders")
+	})
+	if list := string(output(r.t, r.pipeline("parked", "list", "copy"))); list != "no row is parked\n" {
+		r.t.Errorf("the released list is:\n%s", list)
+	}
+	answer, err := r.pipeline("suspended", "skip", "copy", "orders").CombinedOutput()
+	if err == nil || !strings.Contains(string(answer), "has suspended table public.orders as a whole") {
+		r.t.Errorf("the skip returns %v: %s", err, answer)
+	}
 }
 
 func (r tableRun) reloadOrders() {

@@ -124,7 +124,7 @@ func TestTraceUnsentMail(t *testing.T) {
 	n.logOutput("trace", "p", "orders", "4")
 	n.logOutput("deliveries", "p")
 
-	output(t, n.pipeline("parked", "skip", "p", "orders", "--target", "mail"))
+	output(t, n.pipeline("suspended", "skip", "p", "orders", "--target", "mail"))
 	n.awaitTrace("orders", "4", "mail", api.VerdictDelivered, "", "")
 	n.prints("mail skipped", "trace", "p", "orders", "4")
 }
@@ -167,7 +167,7 @@ func TestBusyReceivers(t *testing.T) {
 	n.awaitTrace("orders", "1", "ship", api.VerdictWaiting, api.CauseHeldTable, "429")
 	n.awaitTrace("orders", "1", "parks", api.VerdictWaiting, api.CauseStepQueue, "429")
 	n.awaitStatus("p", "chat: degraded", "hook: degraded", "asks to retry")
-	if status, _ := n.pipeline("status", "p").Output(); strings.Contains(string(status), "parked skip") {
+	if status, _ := n.pipeline("status", "p").Output(); strings.Contains(string(status), "suspended skip") {
 		t.Errorf("the status blames a row:\n%s", status)
 	}
 	n.logOutput("status", "p")

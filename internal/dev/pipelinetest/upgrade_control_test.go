@@ -229,5 +229,5 @@ func TestUpgradeOfContracts(t *testing.T) {
 	u.wait("p")
 	u.write("DROP TABLE {t}; CREATE TABLE {t} (id int PRIMARY KEY, w text); INSERT INTO {t} VALUES (9, 'secret')", "users")
 	u.write("ALTER TABLE {t} DROP level", "cards")
-	u.awaitStatus("p", "Step 1 holds table shop.users", "Step 2 holds table shop.cards")
+	u.awaitStatus("p", "Step 1 suspends table shop.users", "Step 2 suspends table shop.cards")
 }

@@ -76,7 +76,7 @@ func (r *wholeRun) expect(want ...string) {
 
 func (r *wholeRun) skip(args ...string) {
 	r.t.Helper()
-	output(r.t, r.pipeline(append([]string{"parked", "skip", r.name}, args...)...))
+	output(r.t, r.pipeline(append([]string{"suspended", "skip", r.name}, args...)...))
 }
 
 // The step runs inside the source on MariaDB, and in its own connector on PostgreSQL.
@@ -131,7 +131,7 @@ func TestTransactionsThatWait(t *testing.T) {
 		r.write(orderTransaction(3, 30))
 		r.expect("3:3")
 		r.awaitStatus(r.name, "fails on transaction", "unlucky total")
-		list, err := parseJSON[api.ParkedRows](output(t, r.pipeline("parked", "list", r.name, "--json")))
+		list, err := parseJSON[api.ParkedRows](output(t, r.pipeline("suspended", "list", r.name, "--json")))
 		if err != nil || len(list.Rows) != 1 || list.Rows[0].Waiting != 3 {
 			t.Fatalf("parked transactions: %+v, %v", list, err)
 		}

@@ -43,7 +43,7 @@ type Issue struct {
 
 func (i Issue) isAboutBypass() bool { return i.Fault == Twin || i.Fault == Bypasses }
 
-// String describes an issue. It completes the sentence "Step 1 holds table t: …".
+// String describes an issue. It completes the sentence "Step 1 suspends table t: …".
 func (i Issue) String() string {
 	switch i.Fault {
 	case Missing:
@@ -129,7 +129,7 @@ func Advice(code connectors.Code, pipeline, table string) string {
 		return "The table's changes wait, and continue when the steps inside the source mask that value: " +
 			"correct a mapping, or deploy or roll back a function. If it is in another column, and that column may " +
 			"have such values from now on, run " + accept + "\nTo discard the row's change, run " +
-			shell.Command("millrace pipeline parked skip", pipeline, table)
+			shell.Command("millrace pipeline suspended skip", pipeline, table)
 	}
 	return ""
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/millrace/millrace/internal/network/backoff"
 )
 
-// RetrySignal is the signal that retries waiting changes. Its data is an api.ParkedAction.
+// RetrySignal is the signal that retries waiting changes. Its data is a Request.
 const RetrySignal = "retry-parked"
 
 // entryHeader holds an entry, except the value of its message.
@@ -73,17 +73,12 @@ type Queue struct {
 	Tables []string `json:",omitempty"`
 }
 
-// Matches reports whether a queue has a table and a row. Each may be empty for any.
-func (q *Queue) Matches(table, row string) bool {
-	return (table == "" || table == q.Table) && (row == "" || row == q.Row)
-}
-
-// CountRows returns the number of queues that match a table and a row. Several rows of a Log can
+// CountRows returns the number of queues that a request selects. Several rows of a Log can
 // have one label: a step may mask their keys alike, and earlier releases have hidden all protected
 // keys alike.
-func CountRows(queues []*Queue, table, row string) (n int) {
+func CountRows(queues []*Queue, r Request) (n int) {
 	for _, q := range queues {
-		if q.Matches(table, row) {
+		if r.Selects(q.Table, q.Row) {
 			n++
 		}
 	}

@@ -49,7 +49,7 @@ func ChooseParked(p *stored.Pipeline, all ParkedGroups, in api.ParkedAction) (ch
 		}
 		g.queues = slices.DeleteFunc(slices.Clone(g.queues), func(q *parked.Queue) bool {
 			isOnlySlow := q.Slow && q.Cause == ""
-			return !q.Matches(in.Table, in.Key) || in.Action == status.ActionSkip && isOnlySlow
+			return !parked.Request(in).Selects(q.Table, q.Row) || in.Action == parked.ActionSkip && isOnlySlow
 		})
 		if len(g.queues) > 0 {
 			chosen = append(chosen, g)
@@ -58,7 +58,7 @@ func ChooseParked(p *stored.Pipeline, all ParkedGroups, in api.ParkedAction) (ch
 	switch {
 	case len(chosen) == 0:
 		return nil, noParkedRow(p, all)
-	case in.Action == status.ActionSkip:
+	case in.Action == parked.ActionSkip:
 		return chosen, cmp.Or(refuseSkipOfTable(p, chosen), refuseAmbiguousSkip(p, chosen, in),
 			refuseWideSkip(p, chosen, in))
 	}
@@ -70,8 +70,8 @@ func refuseSkipOfTable(p *stored.Pipeline, chosen ParkedGroups) error {
 	for _, g := range chosen {
 		for _, q := range g.queues {
 			if contracts.IsAboutTable(q.Code) {
-				return fault.New(fault.Conflict, "A step holds the whole table %s, and not one of its rows. %s", g.Table,
-					contracts.Advice(q.Code, p.Spec.Name, g.Table))
+				return fault.New(fault.Conflict, "A step suspends the whole table %s, and not one of its rows. %s",
+					g.Table, contracts.Advice(q.Code, p.Spec.Name, g.Table))
 			}
 		}
 	}
@@ -83,10 +83,10 @@ func refuseSkipOfTable(p *stored.Pipeline, chosen ParkedGroups) error {
 func refuseAmbiguousSkip(p *stored.Pipeline, chosen ParkedGroups, in api.ParkedAction) error {
 	for _, g := range chosen {
 		if in.Key != "" && len(g.queues) > 1 && g.Holder.Config[config.ParkSecret] != "" {
-			return fault.New(fault.Conflict, "%d parked rows of table %s have the key %s, so the skip would discard "+
+			return fault.New(fault.Conflict, "%d suspended rows of table %s have the key %s, so the skip would discard "+
 				"them all. Run %s, which renews the labels of protected keys, and list the rows again. "+
 				"To discard all failed changes of the table, leave out --row-key", len(g.queues), g.Table, in.Key,
-				shell.Command("millrace pipeline parked retry", p.Spec.Name, g.Table))
+				shell.Command(parked.RetryCommand, p.Spec.Name, g.Table))
 		}
 	}
 	return nil
@@ -98,13 +98,13 @@ func noParkedRow(p *stored.Pipeline, all ParkedGroups) error {
 	if slices.ContainsFunc(all, func(g ParkedGroup) bool { return g.Holder.TakesTransactions() }) {
 		hint = ". A transaction is listed under only one of its tables"
 	}
-	return fault.New(fault.NotFound, "Pipeline %s has no such parked row; %s shows the tables, targets and keys%s",
-		p.Spec.Name, shell.Command("millrace pipeline parked list", p.Spec.Name), hint)
+	return fault.New(fault.NotFound, "Pipeline %s has no such suspended row; %s shows the tables, targets and keys%s",
+		p.Spec.Name, shell.Command(parked.ListCommand, p.Spec.Name), hint)
 }
 
 // refuseWideSkip refuses a skip for several targets if it would discard events. No repair restores them.
 func refuseWideSkip(p *stored.Pipeline, chosen ParkedGroups, in api.ParkedAction) error {
-	command, operands := status.SkipCommand, []string{p.Spec.Name}
+	command, operands := parked.SkipCommand, []string{p.Spec.Name}
 	if in.Key != "" {
 		command += " --row-key " + shell.Word(in.Key)
 	}
@@ -127,7 +127,7 @@ func refuseWideSkip(p *stored.Pipeline, chosen ParkedGroups, in api.ParkedAction
 	}
 	return fault.New(fault.Conflict, "Nothing was skipped: rows wait in several places, and no repair restores a "+
 		"skipped event. See their causes in %s, and choose from:\n  %s",
-		shell.Command("millrace pipeline parked list", p.Spec.Name), strings.Join(choices, "\n  "))
+		shell.Command(parked.ListCommand, p.Spec.Name), strings.Join(choices, "\n  "))
 }
 
 // waitsFor reports whether a group's changes are on their way to a target.

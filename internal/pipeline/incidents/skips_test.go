@@ -25,12 +25,12 @@ func TestSkipKeepsTheEventsOfOtherTargets(t *testing.T) {
 	t.Parallel()
 	p := fixture.Healing(t, fixture.EventFile("/a'", "/a', name: k}, {name: b, url: 'mysql://b/b'}, {name: c, url: 'mysql://c/c'"))
 	for _, c := range []struct{ holders, action, target, want string }{
-		{"k b", "skip", "", "skip --target k shop public.a\n  millrace pipeline parked skip --target b shop public.a"},
+		{"k b", "skip", "", "skip --target k shop public.a\n  millrace pipeline suspended skip --target b shop public.a"},
 		{"source b", "skip", "", "skip --target - shop public.a"},
 		{"source k b", "skip", "k", "[k]"},
 		{"source k b", "skip", api.SharedSteps, "[source]"},
 		{"k", "skip", "", "[k]"},
-		{"k", "skip", "b", "no such parked row"},
+		{"k", "skip", "b", "no such suspended row"},
 		{"b c", "skip", "", "[b c]"},
 		{"k b", "retry", "", "[k b]"},
 	} {

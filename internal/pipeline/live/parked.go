@@ -31,7 +31,7 @@ func (s *Pipelines) EachParked(
 		}
 		queues, err := s.queuesOfSink(ctx, m)
 		if err != nil {
-			return fault.New(fault.Unavailable, "Cannot read the parked rows of %s: %v", m.Part, err)
+			return fault.New(fault.Unavailable, "Cannot read the suspended rows of %s: %v", m.Part, err)
 		}
 		for _, q := range queues {
 			visit(m, q)

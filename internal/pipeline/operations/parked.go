@@ -40,7 +40,8 @@ func (s *Operator) Parked(ctx context.Context, name string) (*api.ParkedRows, er
 // RetryParked asks the tasks to run waiting changes through their steps again. It does not wait for
 // the result. The action that it returns has the table's full name.
 func (s *Operator) RetryParked(ctx context.Context, name string, in api.ParkedAction) (*api.ParkedAction, error) {
-	if err := definition.CheckChoice("action", cmp.Or(in.Action, "none"), "retry", status.ActionSkip); err != nil {
+	action := cmp.Or(in.Action, "none")
+	if err := definition.CheckChoice("action", action, parked.ActionRetry, parked.ActionSkip); err != nil {
 		return nil, fault.New(fault.Invalid, "%v", err)
 	}
 	p, err := s.live.Get(name)
@@ -65,9 +66,9 @@ func (s *Operator) RetryParked(ctx context.Context, name string, in api.ParkedAc
 	}
 	chosen, err := incidents.ChooseParked(p, all, in)
 	if err != nil {
-		return nil, err
+		return nil, s.explainCopy(p, in, err)
 	}
-	if in.Action == status.ActionSkip {
+	if in.Action == parked.ActionSkip {
 		if err := s.announceSkip(ctx, p, chosen); err != nil {
 			return nil, err
 		}
@@ -77,7 +78,7 @@ func (s *Operator) RetryParked(ctx context.Context, name string, in api.ParkedAc
 		if err := s.cluster.Signal(ctx, g.Holder.Name, api.Signal{Type: parked.RetrySignal, Data: data}); err != nil {
 			return nil, err
 		}
-		if in.Action == status.ActionSkip {
+		if in.Action == parked.ActionSkip {
 			s.live.BoardOf(name).ChangeHistory(func(h *incidents.History) { h.AddSkip(p, g, time.Now()) })
 		}
 	}

@@ -113,8 +113,8 @@ func (s *Runner) refuseOrphanedKeys(ctx context.Context, c *revision.Change) err
 			return err
 		}
 		if len(parked.QueuesOfSink(notes, old.Inputs())) > 0 {
-			return fault.New(fault.Conflict, "Nothing was changed: a function cannot take over the parked rows of target "+
-				"%s. First retry or skip the rows in %s", old.Part, shell.Command("millrace pipeline parked list", c.Spec.Name))
+			return fault.New(fault.Conflict, "Nothing was changed: a function cannot take over the suspended rows of "+
+				"target %s. First retry or skip the rows in %s", old.Part, shell.Command(parked.ListCommand, c.Spec.Name))
 		}
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/function/contracts"
+	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/stored"
@@ -63,18 +64,12 @@ func withoutRepeatedRefusal(problems []health.Problem) []health.Problem {
 	})
 }
 
-const (
-	ActionSkip = "skip"
-
-	SkipCommand  = "millrace pipeline parked skip"
-	retryCommand = "millrace pipeline parked retry"
-)
-
 // LimitToTarget adds a target to the retry and skip commands in a text. A task cannot do that, because
 // its connector keeps its name when the target gets another.
 func LimitToTarget(text, target string) string {
 	flag := " --target " + shell.Word(target)
-	return strings.NewReplacer(SkipCommand, SkipCommand+flag, retryCommand, retryCommand+flag).Replace(text)
+	skip, retry := parked.SkipCommand, parked.RetryCommand
+	return strings.NewReplacer(skip, skip+flag, retry, retry+flag).Replace(text)
 }
 
 // Concerns returns the problems of a member, except the normal wait for a worker, those of removed

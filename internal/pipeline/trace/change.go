@@ -229,7 +229,7 @@ func (w Wait) verdict(isFailed bool) api.Verdict {
 	case w.IsTable:
 		return verdict(api.VerdictWaiting, api.CauseStepQueue, "the table's changes wait: %s", w.Cause)
 	case w.Cause == "":
-		return verdict(api.VerdictWaiting, api.CauseParkedKey, "the row's parked changes are catching up")
+		return verdict(api.VerdictWaiting, api.CauseParkedKey, "the suspended row is catching up")
 	}
-	return verdict(api.VerdictWaiting, api.CauseParkedKey, "the row's key is parked: %s", w.Cause)
+	return verdict(api.VerdictWaiting, api.CauseParkedKey, "the row is suspended: %s", w.Cause)
 }

@@ -28,7 +28,7 @@ func (s *Service) refuseExposingPreview(ctx context.Context, draft *stored.Pipel
 	}
 	for _, problem := range status.Problems {
 		if contracts.IsAboutTable(connectors.Code(problem.Code)) {
-			return fault.New(fault.Conflict, "A step holds table %s, so a preview could show protected values under a "+
+			return fault.New(fault.Conflict, "A step suspends table %s, so a preview could show protected values under a "+
 				"new name. End that wait first, or preview a file with the corrected protect", problem.Table)
 		}
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"io"
 	"time"
 
@@ -9,17 +10,38 @@ import (
 	"github.com/millrace/millrace/internal/api"
 )
 
+// rowLister is a method of the client that lists a pipeline's suspended rows.
+type rowLister func(c *api.Client, ctx context.Context, pipeline string) (*api.ParkedRows, error)
+
+func pipelineSuspendedCommand(c *client) *cobra.Command {
+	return suspendedCommand(c, "suspended", (*api.Client).SuspendedRows, "nothing is suspended")
+}
+
+// pipelineParkedCommand is the released name of pipeline suspended, with the released list.
 func pipelineParkedCommand(c *client) *cobra.Command {
-	cmd := &cobra.Command{Use: "parked", Short: "List, retry or skip the rows on which a step or target has failed"}
+	cmd := suspendedCommand(c, "parked", (*api.Client).ParkedRows, "no row is parked")
+	cmd.Short = "The former name of pipeline suspended"
+	cmd.Long = cmd.Short + ". Its list leaves out the tables that copies have suspended."
+	return cmd
+}
+
+func suspendedCommand(c *client, name string, list rowLister, emptyList string) *cobra.Command {
+	cmd := &cobra.Command{Use: name, Short: "List, retry or skip the changes that wait after a failure"}
 	cmd.AddCommand(
 		&cobra.Command{
-			Use: "list PIPELINE", Short: "List the rows on which a step or target has failed", Args: cobra.ExactArgs(1),
+			Use: "list PIPELINE", Short: "List the suspended tables and rows", Args: cobra.ExactArgs(1),
 			RunE: func(cmd *cobra.Command, args []string) error {
-				parked, err := c.api().ParkedRows(cmd.Context(), args[0])
+				found, err := list(c.api(), cmd.Context(), args[0])
 				if err != nil {
 					return err
 				}
-				return c.show(cmd, parked, func(w io.Writer) { showParkedRows(w, parked.Rows) })
+				return c.show(cmd, found, func(w io.Writer) {
+					if len(found.Rows) == 0 {
+						say(w, "%s\n", emptyList)
+					} else {
+						showParkedRows(w, found.Rows)
+					}
+				})
 			},
 		},
 		parkedActionCommand(c, "retry", "Give waiting changes to their step or target again"),
@@ -46,7 +68,7 @@ func parkedActionCommand(c *client, action, short string) *cobra.Command {
 				} else {
 					say(w, "the retry has begun\n")
 				}
-				say(w, "millrace pipeline parked list %s shows what remains\n", args[0])
+				say(w, "millrace pipeline suspended list %s shows what remains\n", args[0])
 			})
 		},
 	}
@@ -56,10 +78,6 @@ func parkedActionCommand(c *client, action, short string) *cobra.Command {
 }
 
 func showParkedRows(w io.Writer, rows []api.ParkedRow) {
-	if len(rows) == 0 {
-		say(w, "no row is parked\n")
-		return
-	}
 	say(w, "TABLE\tKEY\tTARGET\tSTEP\tWAITING\tSINCE\tCAUSE\n")
 	for _, r := range rows {
 		waiting, since := "the key", ""
