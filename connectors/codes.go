@@ -62,8 +62,8 @@ const (
 const (
 	// CodeTableNotWritable means that the sink cannot create or write a table.
 	CodeTableNotWritable Code = "table-not-writable"
-	// CodeTableSuspended means that the sink holds back the changes of a table after an error. It
-	// retries them by itself.
+	// CodeTableSuspended means that the sink has suspended a table after an error. It retries the
+	// table's changes by itself.
 	CodeTableSuspended Code = "table-suspended"
 	// CodeRowRejected means that a target of events does not accept a row. The changes of its table
 	// wait, and the sink retries the row by itself.
@@ -168,7 +168,7 @@ const (
 	CodeTableUncovered Code = "table-uncovered"
 	// CodeValueExposed means that a row waits, because a protected or masked value would pass unchanged.
 	CodeValueExposed Code = "value-exposed"
-	// CodeRowsParked means that a step or a target of events has failed on some rows. Their changes
+	// CodeRowsParked means that a step or a target of events has suspended some rows. Their changes
 	// wait, and all other rows continue.
 	CodeRowsParked Code = "rows-parked"
 	// CodeOldValuesMissing means that a condition needs the old values of updates, but does not get

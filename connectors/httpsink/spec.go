@@ -86,8 +86,8 @@ var spec = configdef.New(
 			"the cause, for example because a function crashes on it. It halves the request until it finds the bad " +
 			"records, and applies errors.tolerance to them. It blames no record while the endpoint refuses " +
 			"connections. Do not use blame behind a proxy or load balancer that answers for an unavailable endpoint: " +
-			"the sink would blame all records. In a pipeline without this key, the sink finds the failing row, holds " +
-			"it back as on_error says, and retries it.",
+			"the sink would blame all records. In a pipeline without this key, the sink finds the failing row, " +
+			"suspends it or its table as on_error says, and retries it.",
 	},
 	configdef.Key{
 		Name: IdempotencyName, Type: configdef.String, Default: "Idempotency-Key", Check: headerName, Importance: configdef.Medium, Group: groupSignature,

@@ -100,7 +100,7 @@ type PipelineTarget struct {
 	// is send. HTTP, notifications and functions get none.
 	Truncations string `json:"truncations,omitempty" yaml:"truncations,omitempty" enum:"send,omit"`
 	// OnError is as in a step, for the rows on which a target of events fails.
-	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"wait,park"`
+	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"suspend-table,suspend-row,wait,park"`
 	// OrderBy is as in a step, for Function and for an HTTP target.
 	OrderBy []string `json:"order_by,omitempty" yaml:"order_by,omitempty"`
 	// Per is change by default. With transaction, Function gets all selected changes of a source's
@@ -164,8 +164,9 @@ type PipelineStep struct {
 	Sum *PipelineSum `json:"sum,omitempty" yaml:"sum,omitempty"`
 	// Tables are the patterns of the tables that pass through the step. Empty means all.
 	Tables []string `json:"tables,omitempty" yaml:"tables,omitempty"`
-	// OnError says what waits when a row fails: its table (wait, the default), or only its key (park).
-	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"wait,park"`
+	// OnError says what a failed row suspends: its table (suspend-table, the default), or only itself
+	// (suspend-row). wait and park are their former names.
+	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"suspend-table,suspend-row,wait,park"`
 	// OrderBy lists columns. A function gets the changes of a table that have equal values in them one
 	// after another. The changes of one row always keep their order.
 	OrderBy []string `json:"order_by,omitempty" yaml:"order_by,omitempty"`

@@ -41,7 +41,7 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 		},
 		{
 			Name: ParkSteps, Type: configdef.List, Default: "",
-			Doc: "Pipelines set this key for on_error: park. It lists the transforms whose failure holds back only " +
+			Doc: "Pipelines set this key for on_error: suspend-row. It lists the transforms whose failure suspends only " +
 				"the row's key, or is * for a transform connector.",
 		},
 		{
@@ -102,7 +102,7 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 			},
 			{
 				Name: ParkRows, Type: configdef.Boolean, Default: "false",
-				Doc: "Pipelines set this key for a target with on_error: park. A rejected row then holds back only its key.",
+				Doc: "Pipelines set this key for a target with on_error: suspend-row. A rejected row then suspends only its key.",
 			},
 			{
 				Name: StreamTruncations, Type: configdef.Boolean, Default: "false",

@@ -78,9 +78,9 @@ func (t Target) checkEvents(path string) error {
 		return invalid(path, "the target keeps no tables, so shape, on_drop and on_existing do not apply")
 	case t.Origins != nil && len(t.Origins) == 0:
 		return invalid(path+".origins", "the list is empty; name log, load or reload")
-	case t.OnError == OnErrorPark && t.Function != "" && t.Loads() != t.Reloads():
+	case SuspendsRow(t.OnError) && t.Function != "" && t.Loads() != t.Reloads():
 		// Only a sink knows which reload is its load.
-		return invalid(path+".origins", "with on_error: park, name both load and reload, or neither")
+		return invalid(path+".origins", "with on_error: suspend-row, name both load and reload, or neither")
 	}
 	for _, used := range placeholder.FindAllString(t.TopicFormat(), -1) {
 		if err := CheckChoice(path+".url", used, "${table}", "${schema}", "${source}"); err != nil {
@@ -169,7 +169,7 @@ func (t Target) EventConfig(c Settings) Settings {
 	if t.Function == "" && t.OrderBy != nil {
 		c[KeySinkOrder] = strings.Join(t.OrderBy, ",")
 	}
-	if t.Function == "" && t.OnError == OnErrorPark {
+	if t.Function == "" && SuspendsRow(t.OnError) {
 		c[config.ParkRows] = "true"
 	}
 	c = Merge(c, t.Config)

@@ -39,8 +39,8 @@ func checkOrderBy(path string, columns []string, onError string) error {
 		return nil
 	}
 	path += ".order_by"
-	if onError == OnErrorPark {
-		return invalid(path, "with on_error: park, later rows would overtake a parked one; remove one of the two keys")
+	if SuspendsRow(onError) {
+		return invalid(path, "with on_error: suspend-row, later rows would overtake a suspended one; remove one of the two keys")
 	}
 	return cmp.Or(checkCount(path, len(columns), 1, orderColumnsMax), each(path, columns, checkColumn))
 }

@@ -395,10 +395,6 @@ func (d *Definition) checkRoute(path string, r api.PipelineRoute) error {
 	)
 }
 
-func checkOnError(path, value string) error {
-	return CheckChoice(path+".on_error", value, "wait", OnErrorPark)
-}
-
 func checkStep(path string, s api.PipelineStep) error {
 	kinds := Count(s.Mapping != "", s.Function != "", s.Join != nil, s.Sum != nil)
 	switch {

@@ -27,7 +27,6 @@ const (
 
 const (
 	TransformsKey = "transforms"
-	OnErrorPark   = "park"
 	// AnySource stands for a source's name in the patterns of steps inside a sink.
 	AnySource = "[^.]*"
 	// KeyMessageBytesMax lets the largest row of a stream topic pass a step.
@@ -136,7 +135,7 @@ func InsideSource(steps []Step) int {
 // the receiver gets the same results. The last mappings run inside, so that an edit can cure a held row.
 func (t Target) InsideSink(steps []Step) int {
 	needsConnector := func(s Step) bool {
-		return s.OnError == OnErrorPark || t.Endpoint.Target.Events && t.Function == "" && RunsFunction(s.Keys)
+		return SuspendsRow(s.OnError) || t.Endpoint.Target.Events && t.Function == "" && RunsFunction(s.Keys)
 	}
 	steps = slices.Clone(steps)
 	slices.Reverse(steps)
@@ -157,7 +156,7 @@ func Embed(c Settings, steps []Step) (aliases string) {
 				c[key] = cmp.Or(c[key], step.Keys[key])
 			}
 		}
-		if aliases = JoinList(aliases, step.Alias); step.OnError == OnErrorPark {
+		if aliases = JoinList(aliases, step.Alias); SuspendsRow(step.OnError) {
 			c[config.ParkSteps] = JoinList(c[config.ParkSteps], step.Alias)
 		}
 	}

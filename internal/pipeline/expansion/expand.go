@@ -111,7 +111,7 @@ func (x *expansion) addSteps(part, prefix string, steps []definition.Step, topic
 			c[config.StreamStep], name = step.Alias, x.stepNames[part][i]
 		}
 		c[config.ConnectorClass], c[config.Topics], c[config.ParkSecret] = definition.StepClass(), topic, x.Secret
-		if step.OnError == definition.OnErrorPark {
+		if definition.SuspendsRow(step.OnError) {
 			c[config.ParkSteps] = "*"
 		}
 		topic = x.add(api.RoleStep, part, prefix+"."+name, c)
@@ -206,7 +206,7 @@ func (x *expansion) addTransactionKeys() {
 			if isBefore {
 				tables := m.Config[config.StreamWholeTables] + "|" + cmp.Or(definition.AnyOf(t.Tables...), "(?s:.*)")
 				m.Config[config.StreamWholeTables] = strings.TrimPrefix(tables, "|")
-			} else if m.Part == t.Name && t.OnError == definition.OnErrorPark {
+			} else if m.Part == t.Name && definition.SuspendsRow(t.OnError) {
 				m.Config[config.ParkRows] = "true"
 			}
 		}

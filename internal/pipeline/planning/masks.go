@@ -39,8 +39,8 @@ func (p *planRun) checkUnmaskable() {
 		p.add(api.SeverityWarning, sink.Part, connectors.Finding{
 			Code: connectors.CodeChangesMissed,
 			Message: fmt.Sprintf("Millrace cannot apply %s to the changes that are already in Kafka. A running target "+
-				"gets them before the edit takes effect. If it is paused, down or over %v behind, or has held or parked "+
-				"changes, it gets these afterwards, with the values that the former definition has let pass.",
+				"gets them before the edit takes effect. If it is paused, down or over %v behind, or has suspended "+
+				"tables or rows, it gets their changes afterwards, with the values that the former definition has let pass.",
 				definition.Enumerate(causes), revision.HandOverTime),
 			Fix: "Add the columns that must stay hidden to protect, in this edit. They then become NULL in these changes.",
 		})

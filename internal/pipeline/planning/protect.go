@@ -33,7 +33,7 @@ func (p *planRun) checkProtection() {
 			p.add(api.SeverityError, m.Part, connectors.Finding{
 				Code:    connectors.CodeUnmaskedInKafka,
 				Message: "With errors.tolerance, the source would report failed rows with their protected values.",
-				Fix:     "Remove errors.tolerance and the dead letter queue from its config, and give steps on_error: park.",
+				Fix:     "Remove errors.tolerance and the dead letter queue from its config, and give steps on_error: suspend-row.",
 			})
 		}
 	}

@@ -158,7 +158,7 @@ func (p *planRun) checkStepsBehindKafka() {
 			p.add(api.SeverityWarning, step.Label, connectors.Finding{
 				Code:    connectors.CodeRecordsRejected,
 				Message: "With errors.tolerance, the copies silently lack the rows on which the step fails.",
-				Fix:     "Use on_error: park instead.",
+				Fix:     "Use on_error: suspend-row instead.",
 			})
 		}
 		inside := p.Next.Members[0].Config[definition.TransformsKey+"."+step.Alias+".type"] != "" && step.Owner == ""

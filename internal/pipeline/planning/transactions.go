@@ -26,7 +26,7 @@ func (s *Planner) checkTransactions(ctx context.Context, p *planRun) {
 		s.checkFunctionKind(ctx, p, t)
 		if t.TakesTransactions() && len(p.Spec.Steps) > 0 {
 			p.note(t.Name, "If a step fails or queues on one of the target's tables, all of these tables wait with it, "+
-				"also with on_error: park, and also for other targets. That keeps their transactions whole.")
+				"also with on_error: suspend-row, and also for other targets. That keeps their transactions whole.")
 		}
 	}
 }

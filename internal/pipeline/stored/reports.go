@@ -6,7 +6,7 @@ import (
 )
 
 // TargetFunctionPrefix returns the prefix of the keys of a target's function, if the member calls it.
-// With on_error: park, a step does so instead of the sink.
+// With on_error: suspend-row, a step does so instead of the sink.
 func (m Member) TargetFunctionPrefix() (prefix string, calls bool) {
 	if m.callsTarget() {
 		return "", true

@@ -87,7 +87,7 @@ export const pipelineEn = {
   noSteps: 'Rows stay as they are.',
   onlyTargetSteps: 'No shared steps. See the steps and conditions of each target.',
   onError: 'If a row fails',
-  errorPolicies: { wait: 'its table waits', park: 'only that row waits' },
+  errorPolicies: { 'suspend-table': 'suspend its table', 'suspend-row': 'suspend only that row' },
   onSlow: 'If the step is slow',
   slowPolicies: { '': 'queue if it scales with auto', queue: 'its table queues in Kafka', wait: 'all tables wait' },
   backlogs: {
@@ -243,7 +243,7 @@ export const pipelineEn = {
       'The copy then keeps them. The source does not change.',
   },
   parked: {
-    title: 'Parked rows',
+    title: 'Suspended rows',
     cause: 'Cause',
     waiting: 'Waiting changes',
     wholeTable: 'all of the table',
@@ -371,7 +371,7 @@ export const pipelineZh: typeof pipelineEn = {
   noSteps: '数据保持原样。',
   onlyTargetSteps: '没有共用的步骤。请查看各目标自己的步骤和条件。',
   onError: '某一行失败时',
-  errorPolicies: { wait: '整张表等待', park: '只有该行等待' },
+  errorPolicies: { 'suspend-table': '挂起整张表', 'suspend-row': '只挂起该行' },
   onSlow: '步骤较慢时',
   slowPolicies: { '': '按 auto 扩缩时排队', queue: '该表在 Kafka 中排队', wait: '所有表等待' },
   backlogs: {
@@ -504,7 +504,7 @@ export const pipelineZh: typeof pipelineEn = {
       `${table} 中的行将替换目标 ${target} 中键相同的行，之后副本会保留这些行。源不会改变。`,
   },
   parked: {
-    title: '暂存的行',
+    title: '已挂起的行',
     cause: '原因',
     waiting: '等待的变更',
     wholeTable: '整张表',

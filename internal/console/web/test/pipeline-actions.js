@@ -80,7 +80,7 @@ test('the page of a pipeline leads with the action', async (t) => {
   await t.test('parked rows of three tables are one line', async () => {
     const tables = ['customers', 'items', 'scratch']
     for (const table of tables) await sql('source', `INSERT INTO ${table} (id) VALUES (150)`)
-    await heading('Parked rows (3) · 3 tables').waitFor()
+    await heading('Suspended rows (3) · 3 tables').waitFor()
     assert.equal(await page.locator('.problem-lines > li').count(), 1)
     await showsNoCommand()
     await inspect('three-parked')
@@ -88,7 +88,7 @@ test('the page of a pipeline leads with the action', async (t) => {
     await dialog.getByRole('cell', { name: 'scratch' }).first().waitFor()
     await inspect('skip')
     await click('Skip', dialog)
-    await page.getByRole('heading', { name: 'Parked rows' }).waitFor({ state: 'detached' })
+    await page.getByRole('heading', { name: 'Suspended rows' }).waitFor({ state: 'detached' })
     await ask('PUT', shop, { ...spec, steps: undefined })
     await synced()
   })

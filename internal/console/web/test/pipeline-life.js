@@ -156,7 +156,7 @@ test('a parked row is shown and skipped', async (t) => {
   await follow('Edit: Steps')
   await click('Filter or compute')
   await page.getByLabel('Expression').fill('int(row.amount) > 0')
-  await page.getByLabel('If a row fails').selectOption('park')
+  await page.getByLabel('If a row fails').selectOption('suspend-row')
   await page.getByText('Tables: all').click()
   await page.getByLabel(`${database}.items`).check()
   await click('Preview on real rows')
@@ -167,11 +167,11 @@ test('a parked row is shown and skipped', async (t) => {
   await synced()
 
   await sql('source', "INSERT INTO items VALUES (2, 'many')")
-  await page.getByRole('heading', { name: 'Parked rows (1)' }).waitFor()
+  await page.getByRole('heading', { name: 'Suspended rows (1)' }).waitFor()
   await inspect('parked')
   await click('Skip')
   await click('Skip', page.getByRole('dialog'))
-  await page.getByRole('heading', { name: 'Parked rows' }).waitFor({ state: 'detached' })
+  await page.getByRole('heading', { name: 'Suspended rows' }).waitFor({ state: 'detached' })
   await sql('source', "UPDATE items SET amount = '2' WHERE id = 2")
   await arrives('SELECT count(*) FROM items', '2')
   await synced() // it compares the copy that has lacked the skipped change
