@@ -35,7 +35,7 @@ func (t *task) HasKeys(ctx context.Context, _ string, keys follow.Keys, table st
 			places, rows = append(places, place{table, id}), append(rows, i)
 		}
 	}
-	docs, err := t.get(ctx, places, false)
+	docs, err := t.server.get(ctx, places, false)
 	for i, d := range docs {
 		found[rows[i]] = d.Found || d.Error != nil && d.Error.Type != notFound
 	}
@@ -58,11 +58,11 @@ func (t *task) SaveAll(ctx context.Context, from string, rows follow.Stale, to f
 func (t *task) saveMatching(
 	ctx context.Context, from string, query object, rows follow.Stale, to follow.Destination,
 ) error {
-	x, err := t.readIndex(ctx, from)
+	x, err := t.server.readIndex(ctx, from)
 	if err != nil || len(x.concrete) == 0 {
 		return err
 	}
-	if err := t.checkWholeSource(ctx, x); err != nil {
+	if err := t.server.checkWholeSource(ctx, x); err != nil {
 		return err
 	}
 	if err := t.ensureLike(ctx, x, to.Table); err != nil {
@@ -86,7 +86,7 @@ func (t *task) saveMatching(
 
 // ensureLike gives an index the fields of another one, and creates it without ingest pipelines.
 func (t *task) ensureLike(ctx context.Context, x *index, name string) error {
-	like, err := t.readIndex(ctx, name)
+	like, err := t.server.readIndex(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -96,9 +96,9 @@ func (t *task) ensureLike(ctx context.Context, x *index, name string) error {
 		if len(missing) == 0 {
 			return nil
 		}
-		return t.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", object{"properties": missing}, nil)
+		return t.server.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", object{"properties": missing}, nil)
 	}
-	d, err := t.designOf(ctx, slices.Max(x.concrete))
+	d, err := t.server.designOf(ctx, slices.Max(x.concrete))
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (t *task) deletesOfEqual(
 	for i := range saved {
 		places[i] = place{copyName, saved[i].ID}
 	}
-	present, err := t.get(ctx, places, true)
+	present, err := t.server.get(ctx, places, true)
 	for i, now := range present {
 		if old := &saved[i]; now.Found && (keysOnly || haveSameValues(old.Source, now.Source)) {
 			deletes = append(deletes, &write{place: place{old.Index, old.ID}, version: old.Version + 1})
@@ -168,12 +168,12 @@ func (t *task) Restore(ctx context.Context, saved, copyName string) error {
 	if err != nil {
 		return err
 	}
-	x, err := t.readIndex(ctx, saved)
+	x, err := t.server.readIndex(ctx, saved)
 	if err != nil {
 		return err
 	}
 	if err := t.editAs(ctx, x, copyName, version-1, func(source) bool { return true }); err != nil {
 		return err
 	}
-	return t.refresh(ctx, copyName)
+	return t.server.refresh(ctx, copyName)
 }

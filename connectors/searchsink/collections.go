@@ -159,8 +159,8 @@ func (c *collections) load(ctx context.Context, name string) (*plainIndex, error
 
 // read reads a mapping. A user who may only write cannot have created the plain form.
 func (c *collections) read(ctx context.Context, name string, x *plainIndex) error {
-	return c.t.patiently(ctx, func() (err error) {
-		x.index, err = c.t.readIndex(ctx, name)
+	return c.t.server.patiently(ctx, func() (err error) {
+		x.index, err = c.t.server.readIndex(ctx, name)
 		if se, ok := errors.AsType[*statusError](err); ok && se.status == http.StatusForbidden {
 			return nil
 		}
@@ -221,8 +221,9 @@ func (c *collections) declare(ctx context.Context, x *plainIndex, members map[me
 			continue
 		}
 		x.tried[path] = true
-		err := c.t.patiently(ctx, func() error {
-			return c.t.request(ctx, http.MethodPut, pathOf(x.name)+"/_mapping", object{"properties": object{path: field}}, nil)
+		err := c.t.server.patiently(ctx, func() error {
+			body := object{"properties": object{path: field}}
+			return c.t.server.request(ctx, http.MethodPut, pathOf(x.name)+"/_mapping", body, nil)
 		})
 		// A refusal means that the member has another type, or no room. Its document then shows that.
 		if se, ok := errors.AsType[*statusError](err); err != nil && (!ok || se.status != http.StatusBadRequest) {

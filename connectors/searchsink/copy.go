@@ -20,9 +20,9 @@ type design struct {
 	Settings map[string]json.RawMessage
 }
 
-func (t *task) designOf(ctx context.Context, concrete string) (design, error) {
+func (sv *server) designOf(ctx context.Context, concrete string) (design, error) {
 	var got map[string]design
-	err := t.request(ctx, http.MethodGet, pathOf(concrete)+"?flat_settings=true", nil, &got)
+	err := sv.request(ctx, http.MethodGet, pathOf(concrete)+"?flat_settings=true", nil, &got)
 	return got[concrete], err
 }
 
@@ -62,11 +62,11 @@ func (t *task) createLike(
 	_ = json.Unmarshal(d.Mappings["_meta"], &meta) // a user's index may have none
 	delete(meta, metaRebuild)
 	meta["millrace"], mappings["_meta"], mappings["properties"] = t.tc.Connector, meta, fields
-	err := t.request(ctx, http.MethodPut, pathOf(name), object{"settings": settings, "mappings": mappings}, nil)
+	err := t.server.request(ctx, http.MethodPut, pathOf(name), object{"settings": settings, "mappings": mappings}, nil)
 	if err != nil {
 		return err
 	}
-	if err := t.removeAliases(ctx, name); err != nil {
+	if err := t.server.removeAliases(ctx, name); err != nil {
 		return err
 	}
 	clear(t.collections.indexes)
@@ -74,16 +74,16 @@ func (t *task) createLike(
 		return err
 	}
 	if len(pipelines) > 0 {
-		if err := t.request(ctx, http.MethodPut, pathOf(name)+"/_settings", pipelines, nil); err != nil {
+		if err := t.server.request(ctx, http.MethodPut, pathOf(name)+"/_settings", pipelines, nil); err != nil {
 			return err
 		}
 	}
-	return t.refresh(ctx, name)
+	return t.server.refresh(ctx, name)
 }
 
 // removeAliases removes the aliases that a template has given a copy. They would show rows twice.
-func (t *task) removeAliases(ctx context.Context, name string) error {
-	d, err := t.designOf(ctx, name)
+func (sv *server) removeAliases(ctx context.Context, name string) error {
+	d, err := sv.designOf(ctx, name)
 	var actions []object
 	for alias := range d.Aliases {
 		actions = append(actions, object{"remove": object{"index": name, "alias": alias}})
@@ -91,16 +91,16 @@ func (t *task) removeAliases(ctx context.Context, name string) error {
 	if len(actions) == 0 {
 		return err
 	}
-	return t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
+	return sv.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
 }
 
 // CopyRows implements follow.Target. The documents keep their ids and versions.
 func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
-	x, err := t.readIndex(ctx, from)
+	x, err := t.server.readIndex(ctx, from)
 	if err != nil || len(x.concrete) == 0 {
 		return err
 	}
-	earlier, err := t.readIndex(ctx, to)
+	earlier, err := t.server.readIndex(ctx, to)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard
 	if err := t.DropTable(ctx, to); err != nil {
 		return err
 	}
-	d, err := t.designOf(ctx, slices.Max(x.concrete)) // after a rollover, the newest
+	d, err := t.server.designOf(ctx, slices.Max(x.concrete)) // after a rollover, the newest
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (t *task) Clear(ctx context.Context, name string) error {
 	}); err != nil {
 		return err
 	}
-	return t.refresh(ctx, name)
+	return t.server.refresh(ctx, name)
 }
 
 // HasDependents is true for each index: the server does not tell a user's settings from its own,
@@ -155,7 +155,7 @@ func (t *task) MoveRows(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
-	x, err := t.readIndex(ctx, from)
+	x, err := t.server.readIndex(ctx, from)
 	if err != nil {
 		return err
 	}
@@ -163,7 +163,7 @@ func (t *task) MoveRows(ctx context.Context, from, to string) error {
 	if err := t.editAs(ctx, x, to, version, func(source) bool { moved++; return true }); err != nil {
 		return err
 	}
-	got, err := t.count(ctx, to)
+	got, err := t.server.count(ctx, to)
 	if err == nil && got.Count < moved { // the server forgets deletes after index.gc_deletes
 		return connectors.Retriable(fmt.Errorf("index %s has taken only %d of %d documents, because it remembers newer "+
 			"deletes", to, got.Count, moved))

@@ -84,11 +84,11 @@ func (t *task) Locate(ctx context.Context, sample *record.Record) (string, *reco
 
 // Inspect implements follow.Target.
 func (t *task) Inspect(ctx context.Context, name string) (follow.Copy, error) {
-	x, err := t.readIndex(ctx, name)
+	x, err := t.server.readIndex(ctx, name)
 	if err != nil || len(x.concrete) == 0 {
 		return follow.Copy{}, err
 	}
-	got, err := t.count(ctx, name)
+	got, err := t.server.count(ctx, name)
 	hasRows := got.Count > 0 || got.Shards.Failed > 0
 	return follow.Copy{
 		Exists: true, HasRows: hasRows, Columns: slices.Sorted(maps.Keys(x.fields)), Own: x.hasOwn, Designed: !x.own,
@@ -100,16 +100,16 @@ type counted struct {
 	Count int64
 }
 
-func (t *task) count(ctx context.Context, name string) (got counted, err error) {
-	if err = t.refresh(ctx, name); err == nil {
-		err = t.request(ctx, http.MethodGet, pathOf(name)+"/_count", nil, &got)
+func (sv *server) count(ctx context.Context, name string) (got counted, err error) {
+	if err = sv.refresh(ctx, name); err == nil {
+		err = sv.request(ctx, http.MethodGet, pathOf(name)+"/_count", nil, &got)
 	}
 	return got, err
 }
 
 // IsForeign implements follow.Target.
 func (t *task) IsForeign(ctx context.Context, name string) (bool, error) {
-	if x, err := t.readIndex(ctx, name); err != nil || x.own || len(x.concrete) == 0 {
+	if x, err := t.server.readIndex(ctx, name); err != nil || x.own || len(x.concrete) == 0 {
 		return false, err
 	}
 	found, err := t.Inspect(ctx, name)
@@ -126,10 +126,10 @@ func (t *task) fieldOf(c *record.Column) object {
 
 // Ensure implements follow.Target. The fields of an index template come before those of the sink.
 func (t *task) Ensure(ctx context.Context, name string, c *record.ChangeEvent) error {
-	x, err := t.readIndex(ctx, name)
+	x, err := t.server.readIndex(ctx, name)
 	if err == nil && len(x.concrete) == 0 {
-		if err = t.createIndex(ctx, name, x.fields); err == nil {
-			x, err = t.readIndex(ctx, name)
+		if err = t.server.createIndex(ctx, name, x.fields); err == nil {
+			x, err = t.server.readIndex(ctx, name)
 		}
 	}
 	missing := object{}
@@ -148,13 +148,13 @@ func (t *task) Ensure(ctx context.Context, name string, c *record.ChangeEvent) e
 	if t.analytics && !x.hasTemplates { // the request would replace those of a user
 		mapping["dynamic_templates"] = memberTemplates
 	}
-	return t.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", mapping, nil)
+	return t.server.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", mapping, nil)
 }
 
 // RenameTable implements follow.Target.
 func (t *task) RenameTable(ctx context.Context, from, to string) error {
-	x, err := t.readIndex(ctx, from)
-	other, otherErr := t.readIndex(ctx, to)
+	x, err := t.server.readIndex(ctx, from)
+	other, otherErr := t.server.readIndex(ctx, to)
 	switch {
 	case err != nil || otherErr != nil:
 		return errors.Join(err, otherErr)
@@ -168,19 +168,19 @@ func (t *task) RenameTable(ctx context.Context, from, to string) error {
 
 // DropTable implements follow.Target.
 func (t *task) DropTable(ctx context.Context, name string) error {
-	x, err := t.readIndex(ctx, name)
+	x, err := t.server.readIndex(ctx, name)
 	if err != nil || len(x.concrete) == 0 {
 		return err
 	}
 	if !x.own && x.concrete[0] != name {
 		return fmt.Errorf("%s is an alias that the sink has not created: remove it yourself", name)
 	}
-	return t.request(ctx, http.MethodDelete, pathOf(x.concrete[0]), nil, nil)
+	return t.server.request(ctx, http.MethodDelete, pathOf(x.concrete[0]), nil, nil)
 }
 
 // RenameColumn implements follow.Target. An empty new name removes the field. The mapping of a user's index stays.
 func (t *task) RenameColumn(ctx context.Context, name, from, to string) error {
-	x, err := t.readIndex(ctx, name)
+	x, err := t.server.readIndex(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (t *task) Convert(ctx context.Context, name string, change follow.Conversio
 	if lost = change.Rekey && !change.Adopted && found.HasRows; err != nil || !found.Exists || found.Designed {
 		return lost, err
 	}
-	x, err := t.readIndex(ctx, name)
+	x, err := t.server.readIndex(ctx, name)
 	if err != nil {
 		return false, err
 	}
@@ -327,7 +327,7 @@ func (t *task) CopyColumn(ctx context.Context, name, from, to string, shard foll
 
 // setField changes a field in the documents of a shard.
 func (t *task) setField(ctx context.Context, name, field string, shard follow.Shard, value func(source) []byte) error {
-	x, err := t.readIndex(ctx, name)
+	x, err := t.server.readIndex(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -396,7 +396,7 @@ func (t *task) planTarget(
 	if p.Name, err = t.indexName(src, topic); err != nil {
 		return err
 	}
-	x, err := t.readIndex(ctx, p.Name)
+	x, err := t.server.readIndex(ctx, p.Name)
 	if p.Exists = len(x.concrete) > 0; p.Exists && !x.own {
 		p.Foreign, err = t.IsForeign(ctx, p.Name)
 	}

@@ -52,7 +52,7 @@ func pastVersion(w *write, nth int32, doc *document) *write {
 // writeHistory stores the versions that the pending writes end, and gives the new versions their times.
 func (t *task) writeHistory(ctx context.Context) (guilty []error, err error) {
 	places := slices.Collect(maps.Keys(t.pending))
-	docs, err := t.get(ctx, places, true)
+	docs, err := t.server.get(ctx, places, true)
 	if err != nil {
 		return nil, err
 	}

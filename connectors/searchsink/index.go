@@ -35,21 +35,6 @@ type index struct {
 
 func pathOf(index string) string { return "/" + url.PathEscape(index) }
 
-// request sends body as JSON, unless it is nil. out may be nil.
-func (t *task) request(ctx context.Context, method, path string, body object, out any) (err error) {
-	var text []byte
-	if body != nil {
-		if text, err = json.Marshal(body); err != nil {
-			return err
-		}
-	}
-	if out == nil {
-		out = &struct{}{}
-	}
-	defer t.moved()
-	return t.client.call(ctx, method, path, text, out)
-}
-
 // except returns nil for an error of the given type.
 func except(err error, kind string) error {
 	if se, ok := errors.AsType[*statusError](err); ok && se.Type == kind {
@@ -60,9 +45,9 @@ func except(err error, kind string) error {
 
 const notFound = "index_not_found_exception"
 
-func (t *task) readIndex(ctx context.Context, name string) (*index, error) {
-	defer t.moved()
-	return t.client.readIndex(ctx, name)
+func (sv *server) readIndex(ctx context.Context, name string) (*index, error) {
+	defer sv.moved()
+	return sv.client.readIndex(ctx, name)
 }
 
 func (c *client) readIndex(ctx context.Context, name string) (*index, error) {
@@ -86,9 +71,9 @@ func (c *client) readIndex(ctx context.Context, name string) (*index, error) {
 }
 
 // createIndex creates an index, to which the server's templates apply.
-func (t *task) createIndex(ctx context.Context, name string, fields map[string]object) error {
-	body := object{"mappings": object{"_meta": object{"millrace": t.tc.Connector}, "properties": fields}}
-	return except(t.request(ctx, http.MethodPut, pathOf(name), body, nil), "resource_already_exists_exception")
+func (sv *server) createIndex(ctx context.Context, name string, fields map[string]object) error {
+	body := object{"mappings": object{"_meta": object{"millrace": sv.tc.Connector}, "properties": fields}}
+	return except(sv.request(ctx, http.MethodPut, pathOf(name), body, nil), "resource_already_exists_exception")
 }
 
 // fieldFor returns the mapping that accepts all values of a column. It returns nil if the server must guess.
@@ -140,9 +125,9 @@ type completeness struct {
 var errIncomplete = connectors.Retriable(errors.New("the server has returned only a part of the index's documents"))
 
 // refresh makes all written documents searchable.
-func (t *task) refresh(ctx context.Context, name string) error {
+func (sv *server) refresh(ctx context.Context, name string) error {
 	var got completeness
-	err := t.request(ctx, http.MethodPost, pathOf(name)+"/_refresh", nil, &got)
+	err := sv.request(ctx, http.MethodPost, pathOf(name)+"/_refresh", nil, &got)
 	if err == nil && got.Shards.Failed > 0 {
 		return errIncomplete
 	}
@@ -156,14 +141,14 @@ var everything = object{"match_all": object{}}
 
 // rewrite sends the writes that change returns for each document of a query.
 func (t *task) rewrite(ctx context.Context, name string, query object, change func(*hit) ([]*write, error)) error {
-	if err := t.refresh(ctx, name); err != nil {
+	if err := t.server.refresh(ctx, name); err != nil {
 		return err
 	}
 	path := pathOf(name) + "/_search?scroll=5m&allow_partial_search_results=false"
 	body := object{"query": query, "version": true, "sort": "_doc", "size": min(pageSize, t.v.Int(keyBatch))}
 	scroll := ""
 	defer func() { // otherwise it expires
-		_ = t.request(ctx, http.MethodDelete, "/_search/scroll", object{"scroll_id": scroll}, nil)
+		_ = t.server.request(ctx, http.MethodDelete, "/_search/scroll", object{"scroll_id": scroll}, nil)
 	}()
 	for seen := 0; ; {
 		var page struct {
@@ -174,7 +159,7 @@ func (t *task) rewrite(ctx context.Context, name string, query object, change fu
 				Hits  []hit
 			}
 		}
-		if err := t.request(ctx, http.MethodPost, path, body, &page); err != nil {
+		if err := t.server.request(ctx, http.MethodPost, path, body, &page); err != nil {
 			return err
 		}
 		scroll, seen = page.Scroll, seen+len(page.Hits.Hits)
@@ -216,7 +201,7 @@ func (t *task) edit(ctx context.Context, x *index, to string, change func(source
 
 // editAs is edit with a version for all documents, unless that is 0.
 func (t *task) editAs(ctx context.Context, x *index, to string, version int64, change func(source) bool) error {
-	if err := t.checkWholeSource(ctx, x); err != nil {
+	if err := t.server.checkWholeSource(ctx, x); err != nil {
 		return err
 	}
 	return t.rewrite(ctx, x.name, everything, func(h *hit) ([]*write, error) {
@@ -229,9 +214,9 @@ func (t *task) editAs(ctx context.Context, x *index, to string, version int64, c
 }
 
 // checkWholeSource returns an error unless an index returns its documents as it has got them.
-func (t *task) checkWholeSource(ctx context.Context, x *index) error {
+func (sv *server) checkWholeSource(ctx context.Context, x *index) error {
 	for _, concrete := range x.concrete {
-		m, err := t.mappingOf(ctx, concrete)
+		m, err := sv.mappingOf(ctx, concrete)
 		if err != nil {
 			return err
 		}

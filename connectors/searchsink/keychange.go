@@ -25,13 +25,22 @@ type keyNote struct {
 	checked *record.Table // the last table that was compared with the note
 }
 
+// keyWatch notices when the primary key of a table changes, also across a restart.
+type keyWatch struct {
+	tc     connectors.TaskContext
+	server *server
+	// current has the keys of the tables that the task has written, and stored those of earlier tasks.
+	current map[route]*keyNote
+	stored  map[string]json.RawMessage
+}
+
 // maxRoutes bounds the keys in memory (I8).
 const maxRoutes = 100_000
 
-// watchKey reports a finding if the primary key of a database's table has changed. Later changes of a row
+// check reports a finding if the primary key of a database's table has changed. Later changes of a row
 // then go to another document than the earlier ones. The finding ends when a task finds no index.
-func (t *task) watchKey(ctx context.Context, to route, src *record.Table) error {
-	note := t.keyNotes[to]
+func (w *keyWatch) check(ctx context.Context, to route, src *record.Table) error {
+	note := w.current[to]
 	if note != nil && note.checked == src {
 		return nil
 	}
@@ -41,25 +50,25 @@ func (t *task) watchKey(ctx context.Context, to route, src *record.Table) error 
 	}
 	first := note == nil
 	if first {
-		note = t.loadKey(ctx, name)
+		note = w.loadKey(ctx, name)
 	}
 	now.Changed = note.Changed || note.differs(&now)
 	if now.Changed && first {
-		missing, err := t.isMissing(ctx, to.index)
+		missing, err := w.isMissing(ctx, to.index)
 		if err != nil {
 			return err
 		}
 		now.Changed = !missing
 	}
 	if now.Changed != note.Changed || !slices.Equal(now.Columns, note.Columns) || !slices.Equal(now.Places, note.Places) {
-		t.saveKey(ctx, name, &now)
+		w.saveKey(ctx, name, &now)
 	}
-	if len(t.keyNotes) >= maxRoutes {
-		clear(t.keyNotes)
-		t.notes = nil
+	if len(w.current) >= maxRoutes {
+		clear(w.current)
+		w.stored = nil
 	}
-	if t.keyNotes[to] = &now; now.Changed {
-		t.tc.SetFindings(name, connectors.Finding{
+	if w.current[to] = &now; now.Changed {
+		w.tc.SetFindings(name, connectors.Finding{
 			Code: connectors.CodeStaleRows, Action: connectors.ActionReload, Table: src.Database + "." + src.Name,
 			Message: fmt.Sprintf("The primary key of table %s.%s has changed to (%s), so index %s may keep outdated "+
 				"documents with earlier ids.", src.Database, src.Name, strings.Join(now.Columns, ", "), to.index),
@@ -80,41 +89,41 @@ func (n *keyNote) differs(now *keyNote) bool {
 }
 
 // loadKey returns a stored key, or an empty one.
-func (t *task) loadKey(ctx context.Context, name string) *keyNote {
-	if t.notes == nil && t.tc.Notes != nil {
+func (w *keyWatch) loadKey(ctx context.Context, name string) *keyNote {
+	if w.stored == nil && w.tc.Notes != nil {
 		var err error
-		t.notes, err = t.tc.Notes.Load(ctx)
-		t.checkNotes(err)
+		w.stored, err = w.tc.Notes.Load(ctx)
+		w.checkNotes(err)
 	}
 	note := &keyNote{}
-	if json.Unmarshal(t.notes[name], note) != nil {
+	if json.Unmarshal(w.stored[name], note) != nil {
 		return &keyNote{}
 	}
 	return note
 }
 
-func (t *task) saveKey(ctx context.Context, name string, note *keyNote) {
-	if t.tc.Notes == nil {
+func (w *keyWatch) saveKey(ctx context.Context, name string, note *keyNote) {
+	if w.tc.Notes == nil {
 		return
 	}
 	value, err := json.Marshal(note)
 	if err == nil {
-		err = t.tc.Notes.Save(ctx, connectors.Note{Name: name, Value: value})
+		err = w.tc.Notes.Save(ctx, connectors.Note{Name: name, Value: value})
 	}
-	t.checkNotes(err)
+	w.checkNotes(err)
 }
 
 // checkNotes continues without notes after an error of theirs: the Kafka user may have no access to them.
-func (t *task) checkNotes(err error) {
+func (w *keyWatch) checkNotes(err error) {
 	if err != nil {
-		t.tc.Notes = nil
-		t.tc.Logger.Warn("the sink will not notice a primary key that changes during a restart", "err", err)
+		w.tc.Notes = nil
+		w.tc.Logger.Warn("the sink will not notice a primary key that changes during a restart", "err", err)
 	}
 }
 
 // isMissing reports whether an index does not exist.
-func (t *task) isMissing(ctx context.Context, index string) (bool, error) {
-	docs, err := t.get(ctx, []place{{index, "0"}}, false)
+func (w *keyWatch) isMissing(ctx context.Context, index string) (bool, error) {
+	docs, err := w.server.get(ctx, []place{{index, "0"}}, false)
 	if err != nil {
 		return false, tables.OfTable(index, err)
 	}

@@ -61,7 +61,7 @@ func (m marker) ReadMark(ctx context.Context) (int64, error) {
 	var got struct {
 		Version int64 `json:"_version"`
 	}
-	err := m.t.request(ctx, http.MethodGet, m.path, nil, &got)
+	err := m.t.server.request(ctx, http.MethodGet, m.path, nil, &got)
 	if se, ok := errors.AsType[*statusError](err); ok && se.status == http.StatusNotFound {
 		return 0, nil
 	}
@@ -71,7 +71,7 @@ func (m marker) ReadMark(ctx context.Context) (int64, error) {
 // WriteMark implements follow.Marker.
 func (m marker) WriteMark(ctx context.Context, mark int64) error {
 	path := fmt.Sprintf("%s?version_type=external_gte&version=%d", m.path, mark)
-	return m.t.request(ctx, http.MethodPut, path, object{"connector": m.t.tc.Connector}, nil)
+	return m.t.server.request(ctx, http.MethodPut, path, object{"connector": m.t.tc.Connector}, nil)
 }
 
 // ReadTableMarks implements follow.TableMarker. An index of the sink has the mark 1. One that the
@@ -89,7 +89,7 @@ func (t *task) ReadTableMarks(ctx context.Context, names []string) (map[string]i
 		if _, isRead := marks[name]; isRead {
 			continue
 		}
-		x, err := t.readIndex(ctx, name)
+		x, err := t.server.readIndex(ctx, name)
 		if err != nil {
 			return nil, err
 		}
@@ -113,7 +113,7 @@ func (t *task) readMarksAt(ctx context.Context, path string, marks map[string]in
 		}
 	}
 	const query = "?ignore_unavailable=true&filter_path=**.aliases,**.mappings._meta"
-	if t.request(ctx, http.MethodGet, path+query, nil, &got) != nil {
+	if t.server.request(ctx, http.MethodGet, path+query, nil, &got) != nil {
 		return
 	}
 	for name, x := range got {

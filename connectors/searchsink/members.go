@@ -109,7 +109,7 @@ func (t *task) sendAsText(ctx context.Context, writes []*write, refused []error)
 		wrapped := map[*write]bool{}
 		for _, w := range writes {
 			if indexes[w.index] == nil {
-				if indexes[w.index], err = t.readIndex(ctx, w.index); err != nil {
+				if indexes[w.index], err = t.server.readIndex(ctx, w.index); err != nil {
 					return nil, err
 				}
 			}

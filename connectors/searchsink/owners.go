@@ -70,7 +70,7 @@ func decodeOwners(hits []ownerHit) (map[string]guard.Owner, error) {
 func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
 	hits := make([]ownerHit, len(names))
 	if len(names) == 1 { // its error then names no other table
-		if err := unlessNotFound(t.request(ctx, http.MethodGet, t.ownerPath(names[0]), nil, &hits[0])); err != nil {
+		if err := unlessNotFound(t.server.request(ctx, http.MethodGet, t.ownerPath(names[0]), nil, &hits[0])); err != nil {
 			return nil, err
 		}
 		return decodeOwners(hits)
@@ -79,7 +79,7 @@ func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard
 	for i, name := range names {
 		places[i] = place{t.v.String(keyVersions), ownerTerm(name)}
 	}
-	docs, err := t.get(ctx, places, true)
+	docs, err := t.server.get(ctx, places, true)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (t *task) ListOwners(ctx context.Context, pipeline string) (map[string]guar
 	const hitsMax = 10_000 // the server's limit for a search
 	var got struct{ Hits struct{ Hits []ownerHit } }
 	query := object{"size": hitsMax, "query": object{"term": object{"owner_pipeline": ownerTerm(pipeline)}}}
-	err := t.request(ctx, http.MethodPost, pathOf(t.v.String(keyVersions))+"/_search", query, &got)
+	err := t.server.request(ctx, http.MethodPost, pathOf(t.v.String(keyVersions))+"/_search", query, &got)
 	if unlessNotFound(err) != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) e
 	for name, o := range owners {
 		text, _ := json.Marshal(ownedIndex{name, o}) // it has only text and booleans
 		document := object{"owner_pipeline": ownerTerm(o.Pipeline), "owner_record": string(text)}
-		if err := t.request(ctx, http.MethodPut, t.ownerPath(name)+"?refresh=true", document, nil); err != nil {
+		if err := t.server.request(ctx, http.MethodPut, t.ownerPath(name)+"?refresh=true", document, nil); err != nil {
 			return err
 		}
 	}
@@ -115,12 +115,12 @@ func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) e
 
 // DeleteOwner implements follow.ForgettingLedger.
 func (t *task) DeleteOwner(ctx context.Context, name string) error {
-	return unlessNotFound(t.request(ctx, http.MethodDelete, t.ownerPath(name), nil, nil))
+	return unlessNotFound(t.server.request(ctx, http.MethodDelete, t.ownerPath(name), nil, nil))
 }
 
 // HasTable implements follow.Ledger.
 func (t *task) HasTable(ctx context.Context, name string) (bool, error) {
-	x, err := t.readIndex(ctx, name)
+	x, err := t.server.readIndex(ctx, name)
 	return err == nil && len(x.concrete) > 0, err
 }
 

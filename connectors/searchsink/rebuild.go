@@ -28,7 +28,7 @@ func (t *task) rebuild(ctx context.Context, x *index, name string, change func(s
 	if err == nil {
 		return nil
 	}
-	if now, readErr := t.readIndex(ctx, name); readErr == nil && slices.Contains(now.concrete, next) {
+	if now, readErr := t.server.readIndex(ctx, name); readErr == nil && slices.Contains(now.concrete, next) {
 		return connectors.Retriable(err) // the swap of an earlier attempt has arrived
 	}
 	return err
@@ -41,7 +41,7 @@ func (t *task) prepareCopy(ctx context.Context, x *index, next string, change fu
 	if err != nil {
 		return err
 	}
-	left, err := t.readIndex(ctx, next)
+	left, err := t.server.readIndex(ctx, next)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (t *task) prepareCopy(ctx context.Context, x *index, next string, change fu
 	if err := t.discardCopy(ctx, left, x.concrete[0]); err != nil {
 		return err
 	}
-	old, err := t.designOf(ctx, x.concrete[0])
+	old, err := t.server.designOf(ctx, x.concrete[0])
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (t *task) rebuildID(ctx context.Context, x *index) (string, error) {
 
 // markFinished stores the id of a rebuild in the index that it has filled.
 func (t *task) markFinished(ctx context.Context, name, id string) error {
-	d, err := t.designOf(ctx, name)
+	d, err := t.server.designOf(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -88,12 +88,12 @@ func (t *task) markFinished(ctx context.Context, name, id string) error {
 		return fmt.Errorf("read _meta of index %s: %w", name, err)
 	}
 	meta[metaRebuild] = json.RawMessage(`"` + id + `"`)
-	return t.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", object{"_meta": meta}, nil)
+	return t.server.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", object{"_meta": meta}, nil)
 }
 
 // publishCopy deletes the index of x, and gives its aliases and name to the index next.
 func (t *task) publishCopy(ctx context.Context, x *index, next, name string) error {
-	old, err := t.designOf(ctx, x.concrete[0])
+	old, err := t.server.designOf(ctx, x.concrete[0])
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (t *task) publishCopy(ctx context.Context, x *index, next, name string) err
 			actions = append(actions, object{"add": add})
 		}
 	}
-	return t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
+	return t.server.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
 }
 
 // discardCopy deletes the index that an interrupted rebuild has left, but only while the original
@@ -121,11 +121,11 @@ func (t *task) discardCopy(ctx context.Context, left *index, original string) er
 	if aliased == name {
 		// The server applies both actions or none, and refuses an alias for a missing index.
 		actions := []object{{"remove_index": object{"index": name}}, {"add": object{"index": original, "alias": name}}}
-		if err := t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil); err != nil {
+		if err := t.server.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil); err != nil {
 			return connectors.Retriable(fmt.Errorf("delete the unfinished copy %s of index %s: %w", name, original, err))
 		}
 		aliased = original
 	}
 	actions := []object{{"remove": object{"index": aliased, "alias": name}}}
-	return t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
+	return t.server.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
 }

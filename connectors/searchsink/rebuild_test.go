@@ -27,7 +27,7 @@ func TestRebuildAfterInterruption(t *testing.T) {
 		mustPut(t, k, at(0, record.OpCreate, tab, record.Int(1)))
 		for _, remains := range []string{name + "__millrace1", name + "__millrace1/_alias/" + name + "__millrace2"} {
 			mustCall(t, s, http.MethodPut, "/"+remains, "")
-			before, err := k.readIndex(ctx, name)
+			before, err := k.server.readIndex(ctx, name)
 			if err != nil {
 				t.Fatal(err)
 			}

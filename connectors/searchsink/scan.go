@@ -66,14 +66,14 @@ func (*task) ScanKeys(ctx context.Context, config map[string]string, name string
 	if err := t.Open(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}); err != nil {
 		return err
 	}
-	x, err := t.readIndex(ctx, name)
+	x, err := t.server.readIndex(ctx, name)
 	if err != nil {
 		return err
 	}
 	if len(x.concrete) == 0 {
 		return columns(nil)
 	}
-	m, err := t.mappingOf(ctx, slices.Max(x.concrete))
+	m, err := t.server.mappingOf(ctx, slices.Max(x.concrete))
 	if err != nil {
 		return err
 	}

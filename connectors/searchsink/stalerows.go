@@ -61,7 +61,7 @@ func (t *task) Count(
 	ctx context.Context, name string, rows follow.Stale, key []string,
 ) (found follow.Tally, err error) {
 	if rows == (follow.Stale{}) && t.follower.Shape == tables.Mirror && len(key) == 0 {
-		all, err := t.count(ctx, name)
+		all, err := t.server.count(ctx, name)
 		if err == nil && all.Shards.Failed > 0 {
 			err = errIncomplete
 		}

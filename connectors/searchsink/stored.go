@@ -38,8 +38,8 @@ func (d stored) document() (_ *document, err error) {
 
 // get reads documents. It retries while an index or a shard is unavailable, which _mget reports for each document. The
 // errors that remain in the result are a missing index and an alias of several indexes.
-func (t *task) get(ctx context.Context, places []place, source bool) (docs []stored, err error) {
-	for list := range slices.Chunk(places, int(t.v.Int(keyBatch))) {
+func (sv *server) get(ctx context.Context, places []place, source bool) (docs []stored, err error) {
+	for list := range slices.Chunk(places, int(sv.v.Int(keyBatch))) {
 		var q struct {
 			Docs []map[string]any `json:"docs"`
 		}
@@ -51,9 +51,9 @@ func (t *task) get(ctx context.Context, places []place, source bool) (docs []sto
 			return nil, err
 		}
 		var got struct{ Docs []stored }
-		err = t.patiently(ctx, func() error {
+		err = sv.patiently(ctx, func() error {
 			got.Docs = nil
-			if err := t.client.call(ctx, http.MethodPost, "/_mget", body, &got); err != nil {
+			if err := sv.client.call(ctx, http.MethodPost, "/_mget", body, &got); err != nil {
 				return err
 			}
 			if len(got.Docs) != len(list) {
@@ -83,10 +83,10 @@ func isWideAlias(c *cause) bool {
 }
 
 // indexesOf returns the indexes of an alias. Unlike _alias, _field_caps needs only the privilege to read.
-func (t *task) indexesOf(ctx context.Context, alias string) ([]string, error) {
+func (sv *server) indexesOf(ctx context.Context, alias string) ([]string, error) {
 	var got struct{ Indices []string }
-	err := t.patiently(ctx, func() error {
-		return t.client.call(ctx, http.MethodGet, "/"+url.PathEscape(alias)+"/_field_caps?fields=_id", nil, &got)
+	err := sv.patiently(ctx, func() error {
+		return sv.client.call(ctx, http.MethodGet, "/"+url.PathEscape(alias)+"/_field_caps?fields=_id", nil, &got)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the indexes of alias %s: %w", alias, err)
@@ -96,12 +96,12 @@ func (t *task) indexesOf(ctx context.Context, alias string) ([]string, error) {
 
 // copies reads each write's document from all indexes of its alias, except the index that has taken the write. It calls
 // found for the documents that exist.
-func (t *task) copies(ctx context.Context, writes []*write, source bool, found func(*write, stored)) error {
+func (sv *server) copies(ctx context.Context, writes []*write, source bool, found func(*write, stored)) error {
 	var aliases []string
 	for _, w := range writes {
 		aliases = append(aliases, w.index)
 	}
-	indexes, err := readEach(ctx, aliases, t.indexesOf)
+	indexes, err := readEach(ctx, aliases, sv.indexesOf)
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (t *task) copies(ctx context.Context, writes []*write, source bool, found f
 			}
 		}
 	}
-	docs, err := t.get(ctx, places, source)
+	docs, err := sv.get(ctx, places, source)
 	for i, d := range docs {
 		if d.Found {
 			found(of[i], d)
@@ -124,14 +124,14 @@ func (t *task) copies(ctx context.Context, writes []*write, source bool, found f
 }
 
 // olderCopies returns the deletes for documents that an alias still has in an index from before a rollover.
-func (t *task) olderCopies(ctx context.Context, writes []*write) (deletes []*write, err error) {
+func (sv *server) olderCopies(ctx context.Context, writes []*write) (deletes []*write, err error) {
 	var aliased []*write
 	for _, w := range writes {
 		if w.takenBy != "" && w.takenBy != w.index {
 			aliased = append(aliased, w)
 		}
 	}
-	err = t.copies(ctx, aliased, false, func(w *write, d stored) {
+	err = sv.copies(ctx, aliased, false, func(w *write, d stored) {
 		deletes = append(deletes, &write{place: place{d.Index, w.id}, version: w.version, record: w.record})
 	})
 	return deletes, err
@@ -146,7 +146,7 @@ func (t *task) complete(ctx context.Context, writes []*write) (guilty []error, e
 			lacking, places = append(lacking, w), append(places, w.place)
 		}
 	}
-	docs, err := t.get(ctx, places, true)
+	docs, err := t.server.get(ctx, places, true)
 	if len(docs) == 0 || err != nil {
 		return nil, err
 	}
@@ -156,7 +156,7 @@ func (t *task) complete(ctx context.Context, writes []*write) (guilty []error, e
 			aliased = append(aliased, w)
 		}
 	}
-	err = t.copies(ctx, aliased, true, func(w *write, d stored) {
+	err = t.server.copies(ctx, aliased, true, func(w *write, d stored) {
 		if d.Version > newest[w].Version {
 			newest[w] = d
 		}
@@ -170,7 +170,7 @@ func (t *task) complete(ctx context.Context, writes []*write) (guilty []error, e
 			indexes = append(indexes, d.Index)
 		}
 	}
-	mappings, err := readEach(ctx, indexes, t.mappingOf)
+	mappings, err := readEach(ctx, indexes, t.server.mappingOf)
 	if err != nil {
 		return nil, err
 	}
@@ -207,10 +207,10 @@ type mapping struct {
 	forbidden  bool // the user may not read the mapping
 }
 
-func (t *task) mappingOf(ctx context.Context, index string) (*mapping, error) {
+func (sv *server) mappingOf(ctx context.Context, index string) (*mapping, error) {
 	var got map[string]struct{ Mappings mapping }
-	err := t.patiently(ctx, func() error {
-		return t.client.call(ctx, http.MethodGet, "/"+url.PathEscape(index)+"/_mapping", nil, &got)
+	err := sv.patiently(ctx, func() error {
+		return sv.client.call(ctx, http.MethodGet, "/"+url.PathEscape(index)+"/_mapping", nil, &got)
 	})
 	if se, ok := errors.AsType[*statusError](err); ok && se.status == http.StatusForbidden {
 		return &mapping{forbidden: true}, nil

@@ -115,7 +115,8 @@ func TestChangedKey(t *testing.T) {
 	write := func(tab *record.Table, want bool) {
 		t.Helper()
 		k, found := open(t, s, prefix), false
-		k.tc.Notes, k.tc.Findings = notes, func(_ string, list []connectors.Finding) { found = len(list) > 0 }
+		k.keyWatch.tc.Notes = notes
+		k.keyWatch.tc.Findings = func(_ string, list []connectors.Finding) { found = len(list) > 0 }
 		if mustPut(t, k, at(1, record.OpCreate, tab, record.Int(1), record.Int(2))); found != want {
 			t.Errorf("key %v of %s: the task has a finding: %t", tab.Key, tab.Columns[0].Name, found)
 		}

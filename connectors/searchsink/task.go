@@ -3,28 +3,25 @@ package searchsink
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
-	"github.com/millrace/millrace/connectors/internal/webclient"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 type task struct {
 	tc       connectors.TaskContext
 	v        configdef.Values
-	client   *client
+	server   *server
+	keyWatch *keyWatch
 	events   tables.Reader
 	keys     tables.Keys
 	owners   *tables.Owners
@@ -35,9 +32,6 @@ type task struct {
 	versions follow.Versions[place, *document]
 	// ownKeys has the topics whose rows contain their keys.
 	ownKeys map[string]bool
-	// keyNotes are the keys of the tables that the task has written, and notes those of earlier tasks.
-	keyNotes map[route]*keyNote
-	notes    map[string]json.RawMessage
 	// bases are the first version numbers of partitions.
 	bases     map[connectors.TopicPartition]int64
 	pending   map[place]*write
@@ -81,12 +75,16 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	// documentOf leaves a key column of this name out of the document.
 	t.keys, t.owners = tables.Keys{Plain: "_id"}, tables.NewOwners(tc, keyIndex, v.String(keyIndex))
 	t.bases, t.pending = map[connectors.TopicPartition]int64{}, map[place]*write{}
-	t.ownKeys, t.keyNotes = map[string]bool{}, map[route]*keyNote{}
+	t.ownKeys = map[string]bool{}
 	t.follower, t.analytics = t.newFollower(), tables.ForAnalytics(v)
 	t.collections = collections{t: t, indexes: map[string]*plainIndex{}}
-	var err error
-	t.client, err = connect(ctx, v)
-	return err
+	client, err := connect(ctx, v)
+	if err != nil {
+		return err
+	}
+	t.server = &server{client: client, tc: tc, v: v}
+	t.keyWatch = &keyWatch{tc: tc, server: t.server, current: map[route]*keyNote{}}
+	return nil
 }
 
 // Put implements connectors.SinkTask.
@@ -165,7 +163,7 @@ func (t *task) take(ctx context.Context, r *record.Record, version int64, at int
 			"to add a document for each record", c.Table.Database, c.Table.Name, keyIgnore))
 	}
 	if declared && !t.follower.Rekeys(index, r, c) {
-		if err := t.watchKey(ctx, route{r.Topic, index}, c.Table); err != nil {
+		if err := t.keyWatch.check(ctx, route{r.Topic, index}, c.Table); err != nil {
 			return err
 		}
 	}
@@ -272,7 +270,7 @@ func (t *task) Flush(ctx context.Context) error {
 		return err
 	}
 	if !t.v.Bool(keyIgnore) {
-		deletes, err := t.olderCopies(ctx, writes)
+		deletes, err := t.server.olderCopies(ctx, writes)
 		if err != nil {
 			return err
 		}
@@ -318,15 +316,9 @@ func (t *task) sendAll(ctx context.Context, writes []*write) (guilty []error, er
 		}
 		guilty = append(guilty, refused...)
 		body, from = body[:0], i+1
-		t.moved()
+		t.server.moved()
 	}
 	return guilty, nil
-}
-
-func (t *task) moved() {
-	if t.tc.Moved != nil {
-		t.tc.Moved()
-	}
 }
 
 // append writes an action of a bulk request, and its document. Several records of one message share a version, so the
@@ -353,26 +345,10 @@ func (w *write) append(dst []byte) []byte {
 	return dst
 }
 
-// patiently repeats what the server has too much load for.
-func (t *task) patiently(ctx context.Context, try func() error) error {
-	retry := backoff.Policy{Min: t.v.Duration(keyBackoff), Max: max(t.v.Duration(keyBackoff), time.Minute)}
-	for n := int64(0); ; n++ {
-		err := try()
-		if !connectors.IsRetriable(err) || n == t.v.Int(keyRetries) {
-			return err
-		}
-		t.tc.Logger.Debug("a request failed; the sink sends it again", "err", err, "attempt", n+1)
-		noteRefusal := func() { t.tc.NoteRefusal(err) }
-		if err := webclient.SleepMoving(ctx, retry.Delay(int(n)), noteRefusal); err != nil {
-			return err
-		}
-	}
-}
-
 // send writes documents with one request, or with several where some of them must be repeated. It returns blame for
 // those that the server refuses.
 func (t *task) send(ctx context.Context, writes []*write, body []byte) (guilty []error, err error) {
-	err = t.patiently(ctx, func() error {
+	err = t.server.patiently(ctx, func() error {
 		if body == nil {
 			for _, w := range writes {
 				body = w.append(body)
@@ -416,7 +392,7 @@ type item struct {
 // bulk sends a request once. again are the writes that may pass later; err then says why.
 func (t *task) bulk(ctx context.Context, writes []*write, body []byte) (guilty []error, again []*write, err error) {
 	var got struct{ Items []map[string]item }
-	if err := t.client.call(ctx, http.MethodPost, "/_bulk", bytes.Clone(body), &got); err != nil {
+	if err := t.server.client.call(ctx, http.MethodPost, "/_bulk", bytes.Clone(body), &got); err != nil {
 		return nil, nil, err
 	}
 	if len(got.Items) != len(writes) {
@@ -444,8 +420,8 @@ func (t *task) bulk(ctx context.Context, writes []*write, body []byte) (guilty [
 
 // Close implements connectors.SinkTask.
 func (t *task) Close() error {
-	if t.client != nil {
-		t.client.close()
+	if t.server != nil {
+		t.server.client.close()
 	}
 	return nil
 }

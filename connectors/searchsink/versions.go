@@ -46,14 +46,14 @@ func (t *task) baseOf(ctx context.Context, tp connectors.TopicPartition, offset 
 	}
 	index := t.v.String(keyVersions)
 	// Only the first to create the document sets the base.
-	err = t.client.call(ctx, http.MethodPut, "/"+index+"/_create/"+id, body, &struct{}{})
+	err = t.server.client.call(ctx, http.MethodPut, "/"+index+"/_create/"+id, body, &struct{}{})
 	if se, ok := errors.AsType[*statusError](err); err != nil && (!ok || se.status != http.StatusConflict) {
 		return 0, fmt.Errorf("cannot write to index %s: %w", index, err)
 	}
 	var got struct {
 		Source struct{ Base int64 } `json:"_source"`
 	}
-	if err := t.client.call(ctx, http.MethodGet, "/"+index+"/_doc/"+id, nil, &got); err != nil {
+	if err := t.server.client.call(ctx, http.MethodGet, "/"+index+"/_doc/"+id, nil, &got); err != nil {
 		return 0, fmt.Errorf("cannot read index %s: %w", index, err)
 	}
 	if got.Source.Base == 0 {
