@@ -21,7 +21,7 @@ func (s *stream) announceTables(ctx context.Context, tc connectors.SourceContext
 		return nil
 	}
 	if err := s.snap.Announce(ctx, tc, snapshot.Announcer[tableID]{
-		Options: &s.set.Options, Envelope: s.schema.envelope, Omits: s.isToolTable, Selects: s.set.filter.table,
+		Options: &s.set.Options, Envelope: s.schema.envelope, Omits: s.schema.isToolTable, Selects: s.set.filter.table,
 		LogsDDL: true, Refresh: s.checkLogEnd,
 		ID:    func(db, name string) tableID { return tableID{db, name} },
 		Batch: func() *cdc.Batch { return s.batch },
@@ -33,7 +33,7 @@ func (s *stream) announceTables(ctx context.Context, tc connectors.SourceContext
 		return nil
 	}
 	for handle, id := range s.snap.Described(s.snap.Version()) {
-		if s.set.filter.table(id) && !s.listed[id] && s.isMissing(ctx, id) {
+		if s.set.filter.table(id) && !s.tracker.listed[id] && s.isMissing(ctx, id) {
 			s.snap.Vanished(handle)
 		}
 	}
@@ -52,7 +52,7 @@ func (s *stream) isMissing(ctx context.Context, id tableID) bool {
 }
 
 // isToolTable reports whether a table belongs to an online schema change. No sink creates such a table.
-func (s *stream) isToolTable(id tableID) bool { return slices.Contains(s.schema.workingCopies, id) }
+func (s *schema) isToolTable(id tableID) bool { return slices.Contains(s.workingCopies, id) }
 
 // description describes a shape. declared is the output of SHOW CREATE TABLE, or empty.
 func (s *stream) description(sh *shape, declared string) snapshot.Description {
@@ -81,7 +81,7 @@ func (s *stream) admits(sh *shape) bool {
 // knownShape returns the shape of a table at the stream's position, or nil if that is unknown.
 func (s *stream) knownShape(id tableID) *shape {
 	t := s.schema.tables[id]
-	if t == nil || !t.sure || t.skipped(&s.set.Shape) || !s.listed[id] || s.isToolTable(id) {
+	if t == nil || !t.sure || t.skipped(&s.set.Shape) || !s.tracker.listed[id] || s.schema.isToolTable(id) {
 		return nil
 	}
 	sh, _ := s.schema.build(&shape{id: id, captured: true}, t, t.columns, t.key, nil) // the first row reports an error
@@ -100,7 +100,7 @@ func (s *stream) announceStatement(q *statement, changes []tableChange, parsed b
 		s.announceChange(q, &changes[i])
 	}
 	for _, c := range changes {
-		if c.kind == "TRUNCATE" || !s.listed[c.id] || !s.set.filter.table(c.id) {
+		if c.kind == "TRUNCATE" || !s.tracker.listed[c.id] || !s.set.filter.table(c.id) {
 			continue
 		}
 		s.snap.Altered(c.id)

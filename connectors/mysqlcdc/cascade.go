@@ -137,7 +137,7 @@ func (s *stream) doubtCascades(q *statement, c *tableChange) {
 			s.snap.DoubtCascades(child)
 		}
 	}
-	if !s.listed[c.id] || !s.set.filter.table(c.id) || s.isToolTable(c.id) {
+	if !s.tracker.listed[c.id] || !s.set.filter.table(c.id) || s.schema.isToolTable(c.id) {
 		return
 	}
 	for words := newCursor(q.sql, q.db, q.dialect); words.at.kind != tokenEnd; words.step() {

@@ -234,7 +234,7 @@ func (s *stream) baseline(
 	s.adoptTables(stored, known)
 	for id, t := range known {
 		// A table that the stored offset does not know was created later, or the catalog has hidden it.
-		s.listed[id] = t == nil || !t.later || len(tables) == 0
+		s.tracker.listed[id] = t == nil || !t.later || len(tables) == 0
 	}
 	if err := s.restore(p); err != nil {
 		return nil, err
@@ -332,7 +332,7 @@ func (s *stream) begins(ctx context.Context, tc connectors.SourceContext, c *con
 	for id, t := range known {
 		t.sure = true
 		if s.set.filter.table(id) {
-			s.listed[id] = true
+			s.tracker.listed[id] = true
 		}
 		stored.note(id, t)
 	}

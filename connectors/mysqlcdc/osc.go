@@ -65,46 +65,48 @@ func (s *settings) toolTablesAmong(ctx context.Context, c *conn, tables iter.Seq
 
 // omitToolTables begins to leave out the tools' tables in a list, unless they are in use. A task
 // that starts can get requests for all tables before the binlog has shown their creation.
-func (s *stream) omitToolTables(ctx context.Context, c *conn, tables iter.Seq[tableID]) error {
-	if !s.set.TableEvents {
+func (tr *tableTracker) omitToolTables(ctx context.Context, c *conn, tables iter.Seq[tableID]) error {
+	if !tr.set.TableEvents {
 		return nil
 	}
-	found, err := s.set.toolTablesAmong(ctx, c, tables)
+	found, err := tr.set.toolTablesAmong(ctx, c, tables)
 	for _, id := range found {
-		if !s.isInUse(id) {
-			s.setWorkingCopy(id, true)
+		if !tr.isInUse(id) {
+			tr.setWorkingCopy(id, true)
 		}
 	}
 	return err
 }
 
 // tablesToCopy lists the captured tables without those of the tools.
-func (s *stream) tablesToCopy(ctx context.Context, c *conn) (map[tableID]snapshot.Listed, error) {
-	tables, err := s.set.tables(ctx, c)
+func (tr *tableTracker) tablesToCopy(ctx context.Context, c *conn) (map[tableID]snapshot.Listed, error) {
+	tables, err := tr.set.tables(ctx, c)
 	if err == nil {
-		err = s.omitToolTables(ctx, c, maps.Keys(tables))
+		err = tr.omitToolTables(ctx, c, maps.Keys(tables))
 	}
-	maps.DeleteFunc(tables, func(id tableID, _ snapshot.Listed) bool { return s.isToolTable(id) })
+	maps.DeleteFunc(tables, func(id tableID, _ snapshot.Listed) bool { return tr.schema.isToolTable(id) })
 	return tables, err
 }
 
 // isInUse reports whether the sinks have a table, or are about to get it.
-func (s *stream) isInUse(id tableID) bool { return s.snap.Knows(id, id.quoted()) || s.snap.Reading(id) }
+func (tr *tableTracker) isInUse(id tableID) bool {
+	return tr.snap.Knows(id, id.quoted()) || tr.snap.Reading(id)
+}
 
 // hasOriginal reports whether a table exists at the stream's position. The catalog answers for a
 // table that is not captured; after an error, it counts as existing.
-func (s *stream) hasOriginal(id tableID) bool {
-	if s.set.filter.table(id) || !s.set.TableEvents {
-		return s.listed[id]
+func (tr *tableTracker) hasOriginal(id tableID) bool {
+	if tr.set.filter.table(id) || !tr.set.TableEvents {
+		return tr.listed[id]
 	}
-	t, err := s.schema.catalog(id)
+	t, err := tr.schema.catalog(id)
 	return t != nil || err != nil
 }
 
 // isSentry reports whether a table has the name under which a running online schema change sets its original aside.
 // gh-ost creates an empty table with that name before the swap.
-func (s *stream) isSentry(id tableID) bool {
-	return slices.ContainsFunc(s.schema.workingCopies, func(other tableID) bool {
+func (tr *tableTracker) isSentry(id tableID) bool {
+	return slices.ContainsFunc(tr.schema.workingCopies, func(other tableID) bool {
 		bases := basesOf(other, workingName)
 		return len(bases) > 0 && other.db == id.db && setAside(bases[0].name, id.name)
 	})
@@ -125,76 +127,76 @@ func triggerCopy(sql string) (tableID, bool) {
 
 // noteTrigger remembers the working copies of pt-online-schema-change. Users also call a table
 // _t_new when they rebuild t, but only the tool's copy is known to repeat the values of t.
-func (s *stream) noteTrigger(q *statement) {
+func (tr *tableTracker) noteTrigger(q *statement) {
 	if q.verb != "CREATE" {
 		return
 	}
-	if id, ok := triggerCopy(q.sql); ok && s.set.filter.Space(id.db) {
-		s.toolCopies = append(slices.Clip(s.toolCopies), id.stored(s.server.lowerNames))
+	if id, ok := triggerCopy(q.sql); ok && tr.set.filter.Space(id.db) {
+		tr.toolCopies = append(slices.Clip(tr.toolCopies), id.stored(tr.server.lowerNames))
 	}
 }
 
 // takeToolCopy reports whether pt-online-schema-change has filled a table, and forgets that.
-func (s *stream) takeToolCopy(id tableID) bool {
-	if !slices.Contains(s.toolCopies, id) {
+func (tr *tableTracker) takeToolCopy(id tableID) bool {
+	if !slices.Contains(tr.toolCopies, id) {
 		return false
 	}
-	s.toolCopies = slices.DeleteFunc(slices.Clone(s.toolCopies), func(other tableID) bool { return other == id })
+	tr.toolCopies = slices.DeleteFunc(slices.Clone(tr.toolCopies), func(other tableID) bool { return other == id })
 	return true
 }
 
 // noteSwaps marks the renames with which an online schema change ends.
-func (s *stream) noteSwaps(changes []tableChange) {
+func (tr *tableTracker) noteSwaps(changes []tableChange) {
 	for i := range changes {
 		c := &changes[i]
 		switch {
 		case c.old != tableID{} && c.old != c.id:
-			c.rebuilt = !s.takeToolCopy(c.old) && strings.HasSuffix(c.old.name, "_new")
+			c.rebuilt = !tr.takeToolCopy(c.old) && strings.HasSuffix(c.old.name, "_new")
 		case c.kind != "ALTER" && c.kind != "TRUNCATE":
-			s.takeToolCopy(c.id)
+			tr.takeToolCopy(c.id)
 		}
 		if !setAside(c.old.name, c.id.name) {
-			c.swap = c.swap || copied(c.old.name, c.id.name) && s.isToolTable(c.old)
+			c.swap = c.swap || copied(c.old.name, c.id.name) && tr.schema.isToolTable(c.old)
 			continue
 		}
 		next := slices.IndexFunc(changes, func(n tableChange) bool { return n.id == c.old && copied(n.old.name, n.id.name) })
-		if c.swap = next >= 0 || s.isSentry(c.id); next >= 0 {
+		if c.swap = next >= 0 || tr.isSentry(c.id); next >= 0 {
 			changes[next].swap = true
 		}
 	}
 }
 
 // setWorkingCopy begins or ends leaving out the rows of a table.
-func (s *stream) setWorkingCopy(id tableID, is bool) {
-	list := s.schema.workingCopies
+func (tr *tableTracker) setWorkingCopy(id tableID, is bool) {
+	list := tr.schema.workingCopies
 	if is == slices.Contains(list, id) {
 		return
 	}
 	if is {
-		s.schema.workingCopies = append(slices.Clone(list), id)
+		tr.schema.workingCopies = append(slices.Clone(list), id)
 	} else {
-		s.schema.workingCopies = slices.DeleteFunc(slices.Clone(list), func(other tableID) bool { return other == id })
+		tr.schema.workingCopies = slices.DeleteFunc(slices.Clone(list), func(other tableID) bool { return other == id })
 	}
-	clear(s.schema.shapes)
-	s.reportWorkingCopies()
+	clear(tr.schema.shapes)
+	tr.reportWorkingCopies()
 }
 
 // reportHelpers adds the omitted tables to the task's detail.
-func (s *stream) reportHelpers(detail map[string]string) {
+func (tr *tableTracker) reportHelpers(detail map[string]string) {
 	var names []string
-	for _, id := range s.schema.workingCopies {
+	for _, id := range tr.schema.workingCopies {
 		names = append(names, id.String())
 	}
-	s.snap.Mark.Report(detail, connectors.MarkHelper, names)
+	tr.snap.Mark.Report(detail, connectors.MarkHelper, names)
 }
 
 // reportWorkingCopies names the omitted tables, because an ordinary table can have such a name.
-func (s *stream) reportWorkingCopies() {
-	if s.set.Shape.Stream { // a finding would fail each wait for a pipeline, whose status shows the detail instead
+func (tr *tableTracker) reportWorkingCopies() {
+	if tr.set.Shape.Stream { // a finding would fail each wait for a pipeline, whose status shows the detail instead
 		return
 	}
 	var found []connectors.Finding
-	for _, id := range s.schema.workingCopies {
+	for _, id := range tr.schema.workingCopies {
 		if !workingName.MatchString(id.name) { // an original that was set aside
 			continue
 		}
@@ -205,7 +207,7 @@ func (s *stream) reportWorkingCopies() {
 			Fix:     "to capture it from now on, check that it is an ordinary table",
 		})
 	}
-	s.setFindings("working copies", found...)
+	tr.setFindings("working copies", found...)
 }
 
 // setAside reports whether an online schema change has put a table out of its copy's way: gh-ost as _t_del,

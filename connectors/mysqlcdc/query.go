@@ -145,7 +145,7 @@ func (s *stream) query(ctx context.Context, e *replication.BinlogEvent, ev *repl
 		if perr != nil {
 			s.log.Debug("the connector cannot parse a statement, and reads the table definitions again", "statement", head(ev.Query), "err", perr)
 		}
-		s.noteStatement(&q, changes, perr == nil)
+		s.tracker.noteStatement(&q, changes, perr == nil)
 		s.ownCount()
 		// A DDL statement counts as one row event, so that a restart neither repeats nor forgets its record (I3).
 		if s.count() {
@@ -181,7 +181,7 @@ func (s *stream) ddl(e *replication.BinlogEvent, q *statement, parsed []tableCha
 	if q.ddlType == "TRUNCATE" && id.name != "" && !slices.Contains(s.schema.workingCopies, id) {
 		s.truncate(id, &src)
 	}
-	for _, id := range s.emptied {
+	for _, id := range s.tracker.emptied {
 		s.truncate(id, &src)
 	}
 	if s.set.schemaChanges && q.ddlType != "" && (q.ddlType != "TRUNCATE" || !s.set.debezium) {

@@ -24,7 +24,7 @@ func (s *stream) InTxn() bool { return s.inTxn }
 func (s *stream) Reached() logPos { return s.reached }
 
 // Epoch grows with each DDL statement that may have changed a table.
-func (s *stream) Epoch(id tableID) uint64 { return s.epoch + s.epochs[id] }
+func (s *stream) Epoch(id tableID) uint64 { return s.tracker.epoch + s.tracker.epochs[id] }
 
 // Named reads what tableID's String has written.
 func (s *stream) Named(name string) tableID {
@@ -277,7 +277,7 @@ func (c *snapshotConn) lookUp(ctx context.Context, id tableID, partial bool) (ca
 			cat.keepAdded(c.s.schema.tables[id])
 		}
 		if c.s.snap.Reading(id) {
-			c.s.setWorkingCopy(id, false)
+			c.s.tracker.setWorkingCopy(id, false)
 		}
 	}); err != nil {
 		return nil, err

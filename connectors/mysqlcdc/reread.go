@@ -1,179 +1,209 @@
 package mysqlcdc
 
 import (
+	"log/slog"
 	"slices"
 	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 )
+
+// tableTracker follows the captured tables through DDL statements and online schema changes (osc.go).
+// It decides which tables the snapshot reads again, and which copies are emptied.
+type tableTracker struct {
+	set    *settings
+	server *serverInfo
+	log    *slog.Logger
+	schema *schema
+	snap   *snapshot.Snapshot[tableID, logPos, *reader]
+	watch  *watcher
+	// setFindings is TaskContext.SetFindings.
+	setFindings func(check string, findings ...connectors.Finding)
+
+	// listed are the captured tables whose rows come from a snapshot, or from the binlog since their creation.
+	listed map[tableID]bool
+	// dropped are the names whose topics can have rows of an earlier table.
+	dropped droppedTables
+	// emptied are the tables for which the current statement delivers a truncation.
+	emptied []tableID
+	// toolCopies are those of the position. Positions share the slice, so it is never modified.
+	toolCopies []tableID
+	// epoch grows with each DDL statement whose effects are unknown, and epochs with each one that
+	// changes a table.
+	epoch  uint64
+	epochs map[tableID]uint64
+}
 
 // noteStatement reacts to a statement that is no row change. Chunks of the changed tables are read again, and so are
 // whole tables if the statement has changed rows without events. parsed is false if its effects are unknown.
-func (s *stream) noteStatement(q *statement, changes []tableChange, parsed bool) {
+func (tr *tableTracker) noteStatement(q *statement, changes []tableChange, parsed bool) {
 	if q.verb == "GRANT" || q.verb == "REVOKE" || q.verb == "FLUSH" || !parsed && len(q.tables) == 0 {
-		s.watch.touch(tableID{}, true)
+		tr.watch.touch(tableID{}, true)
 	}
-	s.emptied = nil
-	s.noteTrigger(q)
+	tr.emptied = nil
+	tr.noteTrigger(q)
 	if !parsed {
-		s.noteUnparsed(q)
+		tr.noteUnparsed(q)
 		return
 	}
-	s.noteSwaps(changes)
+	tr.noteSwaps(changes)
 	for _, c := range changes {
-		s.epochs[c.id]++
+		tr.epochs[c.id]++
 		renamed := c.old != (tableID{}) && c.old != c.id
 		if renamed {
-			s.epochs[c.old]++
-			s.noteGone(c.old)
+			tr.epochs[c.old]++
+			tr.noteGone(c.old)
 		}
 		switch {
-		case !s.set.filter.table(c.id):
+		case !tr.set.filter.table(c.id):
 		case c.kind == "DROP" || c.kind == "DROP DATABASE":
-			s.noteGone(c.id)
-			s.snap.Truncated(c.id, false)
+			tr.noteGone(c.id)
+			tr.snap.Truncated(c.id, false)
 		default:
-			s.watch.touch(c.id, true)
+			tr.watch.touch(c.id, true)
 			if c.kind == "CREATE" {
-				s.noteCreated(c.id, q.replaces)
+				tr.noteCreated(c.id, q.replaces)
 			}
 			if renamed {
-				s.noteRenamed(&c)
+				tr.noteRenamed(&c)
 			}
-			s.noteRows(&c)
-			s.noteColumns(&c)
+			tr.noteRows(&c)
+			tr.noteColumns(&c)
 		}
 	}
 	for _, c := range changes {
-		if c.old != (tableID{}) && !s.listed[c.old] { // no signal could withdraw the finding of a missing table
-			s.snap.Truncated(c.old, false)
+		if c.old != (tableID{}) && !tr.listed[c.old] { // no signal could withdraw the finding of a missing table
+			tr.snap.Truncated(c.old, false)
 		}
 	}
 }
 
 // noteUnparsed assumes the worst of a statement that the parser cannot read.
-func (s *stream) noteUnparsed(q *statement) {
-	s.epoch++
+func (tr *tableTracker) noteUnparsed(q *statement) {
+	tr.epoch++
 	for _, id := range q.tables {
-		switch id = id.stored(s.server.lowerNames); {
-		case id.name == "" || !s.set.filter.table(id):
+		switch id = id.stored(tr.server.lowerNames); {
+		case id.name == "" || !tr.set.filter.table(id):
 		case q.ddlType == "ERASE":
-			s.noteGone(id)
-			s.snap.Truncated(id, false)
+			tr.noteGone(id)
+			tr.snap.Truncated(id, false)
 		case q.verb == "ALTER" || q.verb == "RENAME":
-			s.listed[id] = true
-			s.watch.touch(id, true)
-			s.reread(id, "was changed by a statement that the connector cannot parse")
-		case q.ddlType == "CREATE" && id == q.tables[0].stored(s.server.lowerNames):
-			s.noteCreated(id, q.replaces)
-			s.watch.touch(id, true)
+			tr.listed[id] = true
+			tr.watch.touch(id, true)
+			tr.reread(id, "was changed by a statement that the connector cannot parse")
+		case q.ddlType == "CREATE" && id == q.tables[0].stored(tr.server.lowerNames):
+			tr.noteCreated(id, q.replaces)
+			tr.watch.touch(id, true)
 		default:
-			s.watch.touch(id, true)
+			tr.watch.touch(id, true)
 		}
 	}
 }
 
 // noteCreated handles a new captured table. orReplace is set for MariaDB's CREATE OR REPLACE.
-func (s *stream) noteCreated(id tableID, orReplace bool) {
-	again := s.dropped.take(id) || orReplace && s.listed[id]
-	s.listed[id] = true
-	mayOmit := s.set.TableEvents || workingName.MatchString(id.name)
-	if mayOmit && isNamedByTool(id, s.hasOriginal) || s.set.TableEvents && s.isSentry(id) {
-		s.setWorkingCopy(id, true)
+func (tr *tableTracker) noteCreated(id tableID, orReplace bool) {
+	again := tr.dropped.take(id) || orReplace && tr.listed[id]
+	tr.listed[id] = true
+	mayOmit := tr.set.TableEvents || workingName.MatchString(id.name)
+	if mayOmit && isNamedByTool(id, tr.hasOriginal) || tr.set.TableEvents && tr.isSentry(id) {
+		tr.setWorkingCopy(id, true)
 	} else if again {
-		s.emptyCopies(id, "was dropped and created again")
+		tr.emptyCopies(id, "was dropped and created again")
 	}
 }
 
 // noteGone handles a table that was dropped or renamed.
-func (s *stream) noteGone(id tableID) {
-	if !s.set.filter.table(id) {
+func (tr *tableTracker) noteGone(id tableID) {
+	if !tr.set.filter.table(id) {
 		return
 	}
-	if s.listed[id] && !slices.Contains(s.schema.workingCopies, id) {
-		s.dropped.add(id)
+	if tr.listed[id] && !slices.Contains(tr.schema.workingCopies, id) {
+		tr.dropped.add(id)
 	}
-	delete(s.listed, id)
-	s.watch.touch(id, false)
-	s.setWorkingCopy(id, false)
+	delete(tr.listed, id)
+	tr.watch.touch(id, false)
+	tr.setWorkingCopy(id, false)
 }
 
 // noteRenamed handles a captured table that had another name.
-func (s *stream) noteRenamed(c *tableChange) {
-	replaces := s.dropped.take(c.id)
-	s.listed[c.id] = true
+func (tr *tableTracker) noteRenamed(c *tableChange) {
+	replaces := tr.dropped.take(c.id)
+	tr.listed[c.id] = true
 	switch {
-	case s.set.TableEvents && !c.swap:
-		s.reread(c.id, "was renamed from "+c.old.String())
-	case s.set.TableEvents && setAside(c.old.name, c.id.name):
-		s.setWorkingCopy(c.id, true)
+	case tr.set.TableEvents && !c.swap:
+		tr.reread(c.id, "was renamed from "+c.old.String())
+	case tr.set.TableEvents && setAside(c.old.name, c.id.name):
+		tr.setWorkingCopy(c.id, true)
 	case replaces && copied(c.old.name, c.id.name) && !c.rebuilt:
-		s.noteCopy(c)
-	case s.set.TableEvents && c.rebuilt:
-		s.reread(c.id, "was replaced by table "+c.old.String())
-	case s.set.filter.table(c.old) && setAside(c.old.name, c.id.name):
+		tr.noteCopy(c)
+	case tr.set.TableEvents && c.rebuilt:
+		tr.reread(c.id, "was replaced by table "+c.old.String())
+	case tr.set.filter.table(c.old) && setAside(c.old.name, c.id.name):
 	case replaces:
 		cause := "was replaced by table " + c.old.String()
 		// The copies are emptied only if a read fills them again.
-		if t, err := s.schema.lookup(c.id); err == nil && t != nil && s.set.ReadsNew() && s.identifies(c.id, t) {
-			s.emptyCopies(c.id, cause)
+		if t, err := tr.schema.lookup(c.id); err == nil && t != nil && tr.set.ReadsNew() && tr.identifies(c.id, t) {
+			tr.emptyCopies(c.id, cause)
 		} else {
-			s.snap.Leftovers(c.id, cause)
+			tr.snap.Leftovers(c.id, cause)
 		}
-		s.reread(c.id, cause)
-	case s.set.ReadsNew() && !s.set.TableEvents: // the table has a new topic, so even a table without a key can be read
-		s.log.Info("the connector reads all rows of a renamed table", "table", c.id, "was", c.old)
-		s.restartRead(c.id)
+		tr.reread(c.id, cause)
+	case tr.set.ReadsNew() && !tr.set.TableEvents: // the table has a new topic, so even a table without a key can be read
+		tr.log.Info("the connector reads all rows of a renamed table", "table", c.id, "was", c.old)
+		tr.restartRead(c.id)
 	default:
-		if s.set.filter.table(c.old) {
-			s.snap.Moved(c.old, c.id)
+		if tr.set.filter.table(c.old) {
+			tr.snap.Moved(c.old, c.id)
 		}
-		s.reread(c.id, "was renamed from "+c.old.String())
+		tr.reread(c.id, "was renamed from "+c.old.String())
 	}
 }
 
 // identifies reports whether the records of a table have a key.
-func (s *stream) identifies(id tableID, t *catalogTable) bool {
-	described, err := t.table(id, &s.set.Shape)
+func (tr *tableTracker) identifies(id tableID, t *catalogTable) bool {
+	described, err := t.table(id, &tr.set.Shape)
 	return err == nil && len(described.RecordKey()) > 0
 }
 
 // noteRows handles statements that add or remove rows without events.
-func (s *stream) noteRows(c *tableChange) {
-	if c.unlogged == "" || slices.Contains(s.schema.workingCopies, c.id) {
+func (tr *tableTracker) noteRows(c *tableChange) {
+	if c.unlogged == "" || slices.Contains(tr.schema.workingCopies, c.id) {
 		return
 	}
 	cause := "was changed by " + c.unlogged + ", which logs no rows"
-	s.snap.Replace(c.id, cause)
+	tr.snap.Replace(c.id, cause)
 	if c.gains {
-		s.snap.Reread(c.id, cause)
+		tr.snap.Reread(c.id, cause)
 	}
 }
 
 // noteColumns reads a table again if columns have got other names or values. The binlog has no events for its rows.
-func (s *stream) noteColumns(c *tableChange) {
+func (tr *tableTracker) noteColumns(c *tableChange) {
 	values := slices.DeleteFunc(slices.Concat(c.unfilled, c.rewritten), func(name string) bool {
-		return name != allColumns && !s.set.filter.Column(c.id.db, c.id.name, name)
+		return name != allColumns && !tr.set.filter.Column(c.id.db, c.id.name, name)
 	})
 	columns := slices.Concat(c.renamed, c.reused, values)
 	slices.Sort(columns)
 	switch {
-	case slices.Contains(s.schema.workingCopies, c.id): // noteCopy compares it with its table
+	case slices.Contains(tr.schema.workingCopies, c.id): // noteCopy compares it with its table
 	case len(columns) > 0:
-		s.reread(c.id, "has renamed, computed or converted columns ("+strings.Join(slices.Compact(columns), ", ")+")")
-	case c.reordered && s.snap.Reading(c.id):
-		s.restartRead(c.id)
+		tr.reread(c.id, "has renamed, computed or converted columns ("+strings.Join(slices.Compact(columns), ", ")+")")
+	case c.reordered && tr.snap.Reading(c.id):
+		tr.restartRead(c.id)
 	}
 }
 
 // noteCopy compares a table with the working copy that replaces it. The binlog does not say how the tool has filled
 // the copy. New columns have their defaults, or the values of columns that are gone.
-func (s *stream) noteCopy(c *tableChange) {
-	now, err := s.schema.lookup(c.id)
+func (tr *tableTracker) noteCopy(c *tableChange) {
+	now, err := tr.schema.lookup(c.id)
 	if err != nil || now == nil || c.before == nil {
-		s.reread(c.id, "was replaced by an online schema change")
+		tr.reread(c.id, "was replaced by an online schema change")
 		return
 	}
-	if s.set.TableEvents && now.hasNewUniqueKey(c.before) { // the tools silently leave out duplicates
-		s.reread(c.id, "got a unique key in an online schema change")
+	if tr.set.TableEvents && now.hasNewUniqueKey(c.before) { // the tools silently leave out duplicates
+		tr.reread(c.id, "got a unique key in an online schema change")
 	}
 	now.keepAdded(c.before)
 	c.rewritten, c.reordered = rewritten(c.before, now), now.hasTextKey()
@@ -207,31 +237,31 @@ func (c *catalogTable) hasTextKey() bool {
 }
 
 // readAppeared reads a table that the catalog has hidden so far, completely or in part.
-func (s *stream) readAppeared(id tableID) {
-	s.listed[id] = true
-	s.schema.set(id, nil)
-	clear(s.schema.shapes)
-	if s.set.TableEvents && (s.isToolTable(id) || !s.isInUse(id) && isNamedByTool(id, s.hasOriginal)) {
-		s.setWorkingCopy(id, true)
-	} else if s.set.SnapshotMode != "no_data" {
-		s.reread(id, "was hidden from the connector")
+func (tr *tableTracker) readAppeared(id tableID) {
+	tr.listed[id] = true
+	tr.schema.set(id, nil)
+	clear(tr.schema.shapes)
+	if tr.set.TableEvents && (tr.schema.isToolTable(id) || !tr.isInUse(id) && isNamedByTool(id, tr.hasOriginal)) {
+		tr.setWorkingCopy(id, true)
+	} else if tr.set.SnapshotMode != "no_data" {
+		tr.reread(id, "was hidden from the connector")
 	}
 }
 
 // reread reads all rows of a table again. If the config forbids that, or the table has no key, it reports a finding.
 // cause completes the sentence "table t …".
-func (s *stream) reread(id tableID, cause string) {
-	if !s.set.ReadsNew() && !s.snap.Reading(id) {
-		s.snap.Unread(id, cause+", and "+keyNewTables+" or "+keySnapshotMode+" forbids a new snapshot")
+func (tr *tableTracker) reread(id tableID, cause string) {
+	if !tr.set.ReadsNew() && !tr.snap.Reading(id) {
+		tr.snap.Unread(id, cause+", and "+keyNewTables+" or "+keySnapshotMode+" forbids a new snapshot")
 		return
 	}
-	s.log.Info("the connector reads all rows of a table", "table", id, "cause", cause)
-	s.epochs[id]++ // discards the chunks in progress
-	s.snap.Reread(id, cause)
+	tr.log.Info("the connector reads all rows of a table", "table", id, "cause", cause)
+	tr.epochs[id]++ // discards the chunks in progress
+	tr.snap.Reread(id, cause)
 }
 
 // restartRead reads a table from its first row, even if a snapshot is in the middle of it.
-func (s *stream) restartRead(id tableID) {
-	s.epochs[id]++ // discards the chunks in progress
-	s.snap.Anew(id)
+func (tr *tableTracker) restartRead(id tableID) {
+	tr.epochs[id]++ // discards the chunks in progress
+	tr.snap.Anew(id)
 }

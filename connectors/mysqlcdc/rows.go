@@ -38,7 +38,7 @@ func (s *stream) tableMap(ctx context.Context, e *replication.BinlogEvent) error
 	if err != nil {
 		return s.set.explainAccess(ctx, tableID{string(m.Schema), string(m.Table)}, err)
 	}
-	if sh.captured && !s.listed[sh.id] { // the catalog may hide it
+	if sh.captured && !s.tracker.listed[sh.id] { // the catalog may hide it
 		s.watch.touch(sh.id, true)
 	}
 	if len(s.schema.shapes) >= 10000 { // I8: a server with very many tables starts the cache anew

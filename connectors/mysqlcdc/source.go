@@ -149,7 +149,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	st := &stream{
 		set: s, server: info, log: tc.Logger, report: tc.Report, changed: tc.SchemaChanged,
 		ends: cdc.Ends{Whole: tc.Whole}, out: cdc.NewOutbox(), batch: cdc.NewBatch(),
-		epochs: map[tableID]uint64{}, setFindings: tc.SetFindings, listed: map[tableID]bool{},
+		setFindings: tc.SetFindings,
 	}
 	st.watch = newWatcher(st)
 	t.stream = st
@@ -178,6 +178,10 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		},
 		settle: func(id tableID) (*catalogTable, error) { return st.settle(run, id) },
 	}
+	st.tracker = tableTracker{
+		set: s, server: info, log: tc.Logger, schema: st.schema, watch: st.watch, setFindings: tc.SetFindings,
+		listed: map[tableID]bool{}, epochs: map[tableID]uint64{},
+	}
 	state := p.Stored // baseline may choose a later position
 	if p, err = st.baseline(ctx, tc, c, p, first); err != nil {
 		return err
@@ -188,18 +192,19 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		Threads: s.Threads, ChunkRows: s.ChunkRows, RowsPerSecond: s.RowsPerSecond, Loads: tc.Loads,
 		Only: s.SnapshotMode == cdc.InitialOnly, Logger: tc.Logger, Findings: tc.SetFindings, Mark: tc.MarkTables,
 	}, st, p.Stored, st.snapshotConn)
+	st.tracker.snap = st.snap
 	if err := st.snap.Share(ctx, tc, literal); err != nil {
 		return err
 	}
 	if err := st.announceTables(ctx, tc, first); err != nil {
 		return err
 	}
-	st.schema.workingCopies, st.toolCopies, st.dropped = p.workingCopies, p.toolCopies, p.dropped
-	if err := st.omitToolTables(ctx, c, st.Captured()); err != nil {
+	st.schema.workingCopies, st.tracker.toolCopies, st.tracker.dropped = p.workingCopies, p.toolCopies, p.dropped
+	if err := st.tracker.omitToolTables(ctx, c, st.Captured()); err != nil {
 		return err
 	}
 	if p.Active {
-		tables, err := st.tablesToCopy(ctx, c)
+		tables, err := st.tracker.tablesToCopy(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -208,8 +213,8 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if err := st.joined(ctx, c, p); err != nil {
 		return err
 	}
-	st.reportWorkingCopies()
-	for id, listed := range st.listed {
+	st.tracker.reportWorkingCopies()
+	for id, listed := range st.tracker.listed {
 		if listed && s.filter.table(id) { // the user may have lost a privilege since the offset was stored
 			st.watch.touch(id, true)
 		}
@@ -307,7 +312,7 @@ func (s *stream) joined(ctx context.Context, c *conn, p *position) error {
 	if err != nil {
 		return fmt.Errorf("the field \"captured\" of the stored offset is invalid: %w", err)
 	}
-	tables, err := s.tablesToCopy(ctx, c)
+	tables, err := s.tracker.tablesToCopy(ctx, c)
 	if err != nil {
 		return err
 	}

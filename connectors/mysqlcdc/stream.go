@@ -40,17 +40,10 @@ type stream struct {
 	isRewound bool
 	// outlook is what was read of the log ahead, where shapes did not know enough.
 	outlook outlook
-	// toolCopies are those of the position. Positions share the slice, so it is never modified.
-	toolCopies []tableID
 	// setFindings is TaskContext.SetFindings. Any goroutine may call it.
 	setFindings func(check string, findings ...connectors.Finding)
 	watch       *watcher
-	// listed are the captured tables whose rows come from a snapshot, or from the binlog since their creation.
-	listed map[tableID]bool
-	// dropped are the names whose topics can have rows of an earlier table.
-	dropped droppedTables
-	// emptied are the tables for which the current statement delivers a truncation.
-	emptied []tableID
+	tracker     tableTracker
 
 	// Where we are. read is the end of the last event, reached the furthest place of this server's log seen.
 	read, reached logPos
@@ -89,8 +82,6 @@ type stream struct {
 	parser   *replication.BinlogParser // reads table maps that are new, and the events of compressed transactions
 	unpack   payload
 	snap     *snapshot.Snapshot[tableID, logPos, *reader]
-	epoch    uint64             // grows with each DDL statement of which it can't be told what it changes
-	epochs   map[tableID]uint64 // grow with each one that changes the table
 	txn      cdc.TxnCount[tableID]
 	thread   uint32            // of the transaction in progress
 	timeUS   int64             // its commit time; 0: the log has seconds only
@@ -143,8 +134,8 @@ func (s *stream) position() position {
 	if s.skipping && (!s.inTxn || s.skipTxn == "" || s.skipTxn == s.txnGTID) {
 		p.event, p.row, p.txn, p.seen, p.foreign = s.skipEvent, s.skipRow, s.skipTxn, s.skipSeen, s.foreign
 	}
-	p.Stored, p.workingCopies, p.dropped = s.snap.Describe(), s.schema.workingCopies, s.dropped
-	p.toolCopies = s.toolCopies
+	p.Stored, p.workingCopies, p.dropped = s.snap.Describe(), s.schema.workingCopies, s.tracker.dropped
+	p.toolCopies = s.tracker.toolCopies
 	p.Captured, p.xa, p.rowEvent, p.file = s.set.filter.Text, s.xas, s.server.rowEvent, s.file
 	return p
 }
@@ -459,7 +450,7 @@ func (s *stream) status() map[string]string {
 		out["source_time"] = time.Unix(s.sec, 0).UTC().Format(time.RFC3339)
 	}
 	s.snap.Report(out)
-	s.reportHelpers(out)
+	s.tracker.reportHelpers(out)
 	s.set.Shape.ReportDamage(out)
 	return out
 }

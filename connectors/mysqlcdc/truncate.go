@@ -38,21 +38,21 @@ func (d *droppedTables) take(id tableID) bool {
 
 // emptyCopies removes the rows of an earlier table with the same name from the copies, by a truncation that the
 // statement delivers. If that is not possible, it reports a finding. cause completes the sentence "table t …".
-func (s *stream) emptyCopies(id tableID, cause string) {
+func (tr *tableTracker) emptyCopies(id tableID, cause string) {
 	switch {
-	case s.set.SkipTruncate:
-		s.snap.Replace(id, cause+", and the connector sends no truncation without "+cdc.KeySkipped+"=none")
-	case s.sharesTopic(id): // a truncation would also remove the rows of the other tables
-		s.snap.Leftovers(id, cause)
+	case tr.set.SkipTruncate:
+		tr.snap.Replace(id, cause+", and the connector sends no truncation without "+cdc.KeySkipped+"=none")
+	case tr.sharesTopic(id): // a truncation would also remove the rows of the other tables
+		tr.snap.Leftovers(id, cause)
 	default:
-		s.emptied = append(s.emptied, id)
+		tr.emptied = append(tr.emptied, id)
 	}
 }
 
-func (s *stream) sharesTopic(id tableID) bool {
-	topic := s.set.Shape.Topic(s.set.Prefix, id.db, id.name)
-	for other := range s.listed {
-		if other != id && s.set.Shape.Topic(s.set.Prefix, other.db, other.name) == topic {
+func (tr *tableTracker) sharesTopic(id tableID) bool {
+	topic := tr.set.Shape.Topic(tr.set.Prefix, id.db, id.name)
+	for other := range tr.listed {
+		if other != id && tr.set.Shape.Topic(tr.set.Prefix, other.db, other.name) == topic {
 			return true
 		}
 	}

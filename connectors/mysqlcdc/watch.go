@@ -168,16 +168,16 @@ func (w *watcher) readMissed(ctx context.Context, result *checkResult) error {
 	s, unknown := w.stream, map[tableID]bool{}
 	if err := s.snap.Do(ctx, func() {
 		for _, id := range result.granted {
-			s.readAppeared(id)
+			s.tracker.readAppeared(id)
 		}
 		for _, id := range result.readable {
 			at, seen := w.appeared[id]
 			switch {
-			case s.listed[id]:
+			case s.tracker.listed[id]:
 			case s.snap.Reading(id):
-				s.listed[id] = true
+				s.tracker.listed[id] = true
 			case seen && s.reached.Compare(at) >= 0: // a CREATE or RENAME would have come by now
-				s.readAppeared(id)
+				s.tracker.readAppeared(id)
 			default:
 				unknown[id] = true
 			}
