@@ -124,6 +124,8 @@ linters:
     rules:
       - linters: [noctx]
         text: net\.Listen must not be called # it binds at once
+      - linters: [contextcheck] # a span's parent is in the message, and not in the task's context
+        text: (startChild|(Sample|Traceparent)->(format|parse))(->parse)?` should pass
       - path: ^(connectors/configdef|internal/config)/
         linters: [staticcheck, revive]
         text: error string # a problem of a config is a sentence for its user

@@ -47,8 +47,6 @@ func (t Task) attributes(table string) trace.SpanStartEventOption {
 
 // Traceparent returns the trace context in a message's headers, or "" if there is no valid one or
 // tracing is off.
-//
-//nolint:contextcheck // the context only carries the span
 func Traceparent(headers []kafka.Header) string {
 	if !Enabled() {
 		return ""

@@ -16,10 +16,17 @@ func TestReportFailsUnlessTheTargetLacksAnOptionalFeature(t *testing.T) {
 		err    error
 		failed bool
 	}{
-		{"index", nil, false}, {"index", unsupported, false}, {"index", locked, true}, {"counter", unsupported, true},
-		{"sequence", unsupported, true}, {"auto-increment", unsupported, true}, {"foreign key", unsupported, true},
-		{"index", &pgconn.PgError{Code: "42501"}, true}, {"unique index", &pgconn.PgError{Code: "23505"}, true},
-		{"unique index", &mysql.MySQLError{Number: 1062}, true}, {"default", &mysql.MySQLError{Number: 1067}, false},
+		{"index", nil, false},
+		{"index", unsupported, false},
+		{"index", locked, true},
+		{"counter", unsupported, true},
+		{"sequence", unsupported, true},
+		{"auto-increment", unsupported, true},
+		{"foreign key", unsupported, true},
+		{"index", &pgconn.PgError{Code: "42501"}, true},
+		{"unique index", &pgconn.PgError{Code: "23505"}, true},
+		{"unique index", &mysql.MySQLError{Number: 1062}, true},
+		{"default", &mysql.MySQLError{Number: 1067}, false},
 		{"index", context.Canceled, true},
 	} {
 		var r report
