@@ -79,7 +79,7 @@ func init() {
 func validate(ctx context.Context, config map[string]string) []configdef.Problem {
 	v, problems := spec.Parse(config)
 	if c := config["value.converter"]; c == "canal-json" || c == "debezium-json" {
-		problems = append(problems, configdef.Problem{Key: "value.converter", Value: c, Message: fmt.Sprintf("Invalid value %s for configuration value.converter: %v", c, errRows)})
+		problems = append(problems, configdef.Invalid("value.converter", c, errRows.Error()))
 	}
 	if len(problems) > 0 || v.String(URL) == "" {
 		return problems

@@ -214,11 +214,7 @@ func (s *Spec) Unknown(given map[string]string) []Problem {
 		if _, ok := s.Lookup(key); ok {
 			continue
 		}
-		msg := fmt.Sprintf("Unknown configuration key %q.", Short(key))
-		if near := s.Nearest(key); near != "" {
-			msg += fmt.Sprintf(" Did you mean %q?", near)
-		}
-		out = append(out, Problem{Key: key, Value: given[key], Message: msg})
+		out = append(out, Problem{Kind: UnknownKey, Value: given[key], Suggestion: s.Nearest(key)}.WithKey(key))
 	}
 	sortProblems(out)
 	return out

@@ -11,42 +11,6 @@ import (
 	"time"
 )
 
-// Problem is one thing wrong with one key of a config.
-type Problem struct {
-	Key   string
-	Value string
-	// Message is a full sentence for the user: what is wrong, and what to do.
-	Message string
-	// Cause is the end of Message, without the key and its value. It may be empty.
-	Cause string `json:"-"`
-}
-
-// Invalid returns the problem of a key's value. shown is the value without its secrets.
-func Invalid(key, shown, cause string) Problem {
-	message := fmt.Sprintf("Invalid value %s for configuration %s: %s", shown, key, cause)
-	return Problem{Key: key, Value: shown, Message: message, Cause: cause}
-}
-
-// Error is all that is wrong with a config.
-type Error struct{ Problems []Problem }
-
-// Error lists the problems, one a line.
-func (e *Error) Error() string {
-	msgs := make([]string, len(e.Problems))
-	for i, p := range e.Problems {
-		msgs[i] = p.Message
-	}
-	return strings.Join(msgs, "\n")
-}
-
-// AsError returns nil for no problems, else an *Error.
-func AsError(problems []Problem) error {
-	if len(problems) == 0 {
-		return nil
-	}
-	return &Error{Problems: problems}
-}
-
 // Values are the values of a spec's keys, parsed. Getters panic on a key that the spec does not declare: reading an
 // undeclared key is a mistake of the programmer's that the first test finds.
 type Values struct {
@@ -63,11 +27,7 @@ func (s *Spec) Parse(given map[string]string) (Values, []Problem) {
 	v, problems := s.parse(given)
 	for i, p := range problems {
 		if alias, ok := aliases[p.Key]; ok { // what the user wrote
-			problems[i].Key, problems[i].Message = alias, strings.ReplaceAll(
-				p.Message,
-				"configuration "+p.Key+":",
-				"configuration "+alias+":",
-			)
+			problems[i] = p.WithKey(alias)
 		}
 	}
 	return v, problems
@@ -114,9 +74,7 @@ func (s *Spec) parse(given map[string]string) (Values, []Problem) {
 			problems = append(problems, Invalid(k.Name, shown, err.Error()))
 		} else if k.Required {
 			v.bad[k.Name] = true
-			problems = append(problems, Problem{
-				Key: k.Name, Message: fmt.Sprintf("Missing required configuration %q which has no default value.", k.Name),
-			})
+			problems = append(problems, Missing(k.Name))
 		}
 	}
 	for _, k := range s.keys {

@@ -199,7 +199,8 @@ func crossCheck(v configdef.Values) []configdef.Problem {
 	}
 	const converter = "value.converter"
 	if c := v.Given()[converter]; wantsRows(v) && (c == "bytes" || c == "string" || strings.HasSuffix(c, ".ByteArrayConverter") || strings.HasSuffix(c, ".StringConverter")) {
-		out = append(out, configdef.Problem{Key: converter, Value: c, Message: fmt.Sprintf("Invalid value %s for configuration %s: files with columns need rows. Leave the key out for Canal JSON, or set the converter that wrote the topic.", c, converter)})
+		out = append(out, configdef.Invalid(converter, c,
+			"files with columns need rows. Leave the key out for Canal JSON, or set the converter that wrote the topic."))
 	}
 	return out
 }

@@ -142,7 +142,7 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	}
 	for _, c := range rowConverters {
 		if config["value.converter"] == c {
-			problems = append(problems, configdef.Problem{Key: "value.converter", Value: c, Message: fmt.Sprintf("Invalid value %s for configuration value.converter: %s.", c, rowsText)})
+			problems = append(problems, configdef.Invalid("value.converter", c, rowsText+"."))
 		}
 	}
 	return append(problems, webclient.Check(ctx, v)...)

@@ -149,7 +149,8 @@ func together(v configdef.Values) []configdef.Problem {
 	}
 	if mode == modePage || mode == modeOffset {
 		if _, err := number(v.String(Start)); v.String(Start) != "" && err != nil {
-			out = append(out, configdef.Problem{Key: Start, Value: v.String(Start), Message: fmt.Sprintf("Invalid value %s for configuration %s: with %s=%s it must be a number.", v.String(Start), Start, Mode, mode)})
+			cause := fmt.Sprintf("with %s=%s it must be a number.", Mode, mode)
+			out = append(out, configdef.Invalid(Start, v.String(Start), cause))
 		}
 	}
 	return out

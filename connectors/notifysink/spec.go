@@ -200,13 +200,15 @@ func together(v configdef.Values) (out []configdef.Problem) {
 	if channel != "mail" {
 		need(webclient.URL)
 		if v.String(Format) == "html" {
-			out = append(out, configdef.Problem{Key: Format, Value: "html", Message: fmt.Sprintf("Invalid value html for configuration %s: only mail supports it; %s supports text and markdown", Format, channel)})
+			cause := fmt.Sprintf("only mail supports it; %s supports text and markdown", channel)
+			out = append(out, configdef.Invalid(Format, "html", cause))
 		}
 		return out
 	}
 	need(SMTPHost, MailFrom, MailTo)
 	if v.String(SMTPSecurity) == "none" && v.String(webclient.User) != "" {
-		out = append(out, configdef.Problem{Key: SMTPSecurity, Value: "none", Message: fmt.Sprintf("Invalid value none for configuration %s: the password of %s would be sent unencrypted; use starttls or tls", SMTPSecurity, webclient.User)})
+		cause := fmt.Sprintf("the password of %s would be sent unencrypted; use starttls or tls", webclient.User)
+		out = append(out, configdef.Invalid(SMTPSecurity, "none", cause))
 	}
 	return out
 }
@@ -224,13 +226,7 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 		return problems
 	}
 	if err := unheard(v); err != nil { // a connector of before goes on, and warns
-		return []configdef.Problem{
-			{
-				Key:     Mention,
-				Value:   v.Given()[Mention],
-				Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", v.Given()[Mention], Mention, err),
-			},
-		}
+		return []configdef.Problem{configdef.Invalid(Mention, v.Given()[Mention], err.Error())}
 	}
 	if v.String(Channel) != "mail" {
 		return webclient.Check(ctx, v)

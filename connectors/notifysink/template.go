@@ -33,7 +33,7 @@ type expressions struct {
 func compile(v configdef.Values) (x expressions, problems []configdef.Problem) {
 	bad := func(key string, err error) {
 		if err != nil {
-			problems = append(problems, configdef.Problem{Key: key, Value: v.String(key), Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", v.String(key), key, err)})
+			problems = append(problems, configdef.Invalid(key, v.String(key), err.Error()))
 		}
 	}
 	template := func(key string, n mapping.Names, e mapping.Encoding) *mapping.Template {

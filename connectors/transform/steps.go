@@ -122,9 +122,7 @@ func TablePattern(text string) (*regexp.Regexp, error) {
 }
 
 func invalid(key, value string, reason any) configdef.Problem {
-	return configdef.Problem{
-		Key: key, Value: value, Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", value, key, reason),
-	}
+	return configdef.Invalid(key, value, fmt.Sprint(reason))
 }
 
 func checkTables(v configdef.Values) []configdef.Problem {

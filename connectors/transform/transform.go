@@ -340,7 +340,7 @@ func oneOf(v configdef.Values) []configdef.Problem {
 		return clash(set, given, strings.Join(set, " and ")+" are mutually exclusive options, but all of them are set.")
 	}
 	if _, err := Split(given[Command]); err != nil {
-		return []configdef.Problem{{Key: Command, Value: given[Command], Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", given[Command], Command, err)}}
+		return []configdef.Problem{configdef.Invalid(Command, given[Command], err.Error())}
 	}
 	return nil
 }
@@ -359,7 +359,7 @@ func soundMapping(v configdef.Values) []configdef.Problem {
 		return nil
 	}
 	if _, err := mapping.Compile(text, uint64(v.Int(MappingCost))); err != nil {
-		return []configdef.Problem{{Key: Mapping, Value: text, Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", text, Mapping, err)}}
+		return []configdef.Problem{configdef.Invalid(Mapping, text, err.Error())}
 	}
 	return nil
 }
@@ -371,7 +371,7 @@ func tlsFiles(v configdef.Values) (out []configdef.Problem) {
 	if !v.Bool(TLS) {
 		for _, k := range []string{TLSCA, TLSCert, TLSKey} {
 			if v.String(k) != "" {
-				out = append(out, configdef.Problem{Key: k, Value: v.String(k), Message: fmt.Sprintf("Invalid value %s for configuration %s: it has no effect without %s=true", v.String(k), k, TLS)})
+				out = append(out, configdef.Invalid(k, v.String(k), "it has no effect without "+TLS+"=true"))
 			}
 		}
 		return out
@@ -388,10 +388,8 @@ func leastMost(v configdef.Values) []configdef.Problem {
 	if least <= most || v.String(Name) != "" {
 		return nil
 	}
-	return []configdef.Problem{{Key: InstancesMax, Value: strconv.Itoa(most), Message: fmt.Sprintf(
-		"Invalid value %d for configuration %s: it must not be less than %s, which is %d",
-		most, InstancesMax, InstancesMin, least,
-	)}}
+	cause := fmt.Sprintf("it must not be less than %s, which is %d", InstancesMin, least)
+	return []configdef.Problem{configdef.Invalid(InstancesMax, strconv.Itoa(most), cause)}
 }
 
 // ownUser: a limit of a user's processes that is meant for a function would count the node's own.
@@ -400,7 +398,8 @@ func ownUser(v configdef.Values) []configdef.Problem {
 	if n == 0 || v.String(User) != "" || v.String(Name) != "" {
 		return nil
 	}
-	return []configdef.Problem{{Key: ProcessesMax, Value: strconv.FormatInt(n, 10), Message: fmt.Sprintf("Invalid value %d for configuration %s: the kernel counts processes per user, so the function needs its own user; set %s", n, ProcessesMax, User)}}
+	const cause = "the kernel counts processes per user, so the function needs its own user; set " + User
+	return []configdef.Problem{configdef.Invalid(ProcessesMax, strconv.FormatInt(n, 10), cause)}
 }
 
 func init() {

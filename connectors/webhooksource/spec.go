@@ -186,14 +186,7 @@ func together(v configdef.Values) []configdef.Problem {
 	need(SignatureName, v.String(Secret) != "" && v.String(SignatureName) == "", Secret)
 	if secret := v.String(Secret); v.String(Scheme) == schemeStandard && secret != "" && !strings.Contains(secret, "${") {
 		if _, err := standardKey(secret); err != nil {
-			out = append(
-				out,
-				configdef.Problem{
-					Key:     Secret,
-					Value:   "[hidden]",
-					Message: fmt.Sprintf("Invalid value for configuration %s: %v.", Secret, err),
-				},
-			)
+			out = append(out, configdef.Unusable(Secret, "[hidden]", err.Error()+"."))
 		}
 	}
 	need(CertKey, v.String(Cert) != "" && v.String(CertKey) == "", Cert)
@@ -209,7 +202,7 @@ func validate(_ context.Context, config map[string]string) []configdef.Problem {
 		return problems
 	}
 	if _, err := tlsOf(v); err != nil {
-		return []configdef.Problem{{Key: Cert, Value: v.String(Cert), Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", v.String(Cert), Cert, err)}}
+		return []configdef.Problem{configdef.Invalid(Cert, v.String(Cert), err.Error())}
 	}
 	return nil
 }

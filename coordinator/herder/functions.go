@@ -55,12 +55,12 @@ func (va *ConfigValidator) noFunction(p *connectors.Plugin, given map[string]str
 	if slices.Contains(names, name) {
 		return nil
 	}
-	msg := fmt.Sprintf("Invalid value %s for configuration %s: no function with this name is deployed.", name, key)
+	cause := "no function with this name is deployed."
 	if near := configdef.Nearest(name, names); near != "" {
-		msg += fmt.Sprintf(" Did you mean %q?", near)
+		cause += fmt.Sprintf(" Did you mean %q?", near)
 	}
-	msg += " To deploy one, run millrace function deploy NAME --dir FOLDER."
-	return []configdef.Problem{{Key: key, Value: name, Message: msg}}
+	cause += " To deploy one, run millrace function deploy NAME --dir FOLDER."
+	return []configdef.Problem{configdef.Invalid(key, name, cause)}
 }
 
 // refused is what the state's refusal of a config means to who sent it.

@@ -327,9 +327,8 @@ func problemsWithin(
 		case r := <-done:
 			for i, x := range r.problems {
 				// Whoever reads the message must see which key it is about.
-				if !strings.Contains(x.Message, x.Key) {
-					r.problems[i].Message = fmt.Sprintf("Invalid value for configuration %s: %s", x.Key, x.Message)
-					r.problems[i].Cause = x.Message
+				if x.Kind == "" && !strings.Contains(x.Message, x.Key) {
+					r.problems[i] = configdef.Unusable(x.Key, x.Value, x.Message)
 				}
 			}
 			return append(problems, r.problems...), r.keys

@@ -56,7 +56,6 @@ func (va *ConfigValidator) noProgram(given map[string]string) []configdef.Proble
 	if _, err := exec.LookPath(words[0]); err == nil || len(nodes) != 1 || !nodes[0].Worker {
 		return nil
 	}
-	return []configdef.Problem{{Key: key, Value: given[key], Message: fmt.Sprintf(
-		"Invalid value %s for configuration %s: this node's PATH has no program %q; use its absolute path",
-		given[key], key, words[0])}}
+	cause := fmt.Sprintf("this node's PATH has no program %q; use its absolute path", words[0])
+	return []configdef.Problem{configdef.Invalid(key, given[key], cause)}
 }

@@ -150,8 +150,7 @@ func (va *ConfigValidator) inspect(ctx context.Context, p *connectors.Plugin, q 
 	}
 	r, err := va.askWorker(ctx, names, askValidate, q)
 	if err != nil {
-		message := fmt.Sprintf("Invalid value %s for configuration %s: %v", names[0], config.ConnectorClass, err)
-		return []configdef.Problem{{Key: config.ConnectorClass, Value: names[0], Message: message}}, nil
+		return []configdef.Problem{configdef.Invalid(config.ConnectorClass, names[0], err.Error())}, nil
 	}
 	for _, s := range r.States {
 		states = append(states, connectors.KeyState{Key: s.Key.Key, Recommended: s.Recommended, Hidden: s.Hidden})

@@ -493,8 +493,8 @@ func checkOutside(ctx context.Context, p *connectors.Plugin, given map[string]st
 // notSecrets finds values that were copied from where secrets are hidden: a connector would log in with them.
 func notSecrets(given map[string]string) (out []configdef.Problem) {
 	for _, k := range HiddenKeys(given) {
-		out = append(out, configdef.Problem{Key: k, Value: given[k], Message: fmt.Sprintf(
-			"Invalid value %s for configuration %s: %s is the placeholder of a hidden secret; set the secret, or a reference such as ${env:NAME}", given[k], k, hidden)})
+		out = append(out, configdef.Invalid(k, given[k],
+			hidden+" is the placeholder of a hidden secret; set the secret, or a reference such as ${env:NAME}"))
 	}
 	return out
 }
@@ -514,7 +514,8 @@ func checkOutput(p *connectors.Plugin, given map[string]string) []configdef.Prob
 	case !slices.ContainsFunc(strings.Split(given[Topics], ","), func(t string) bool { return strings.TrimSpace(t) == out }):
 		return nil
 	}
-	return []configdef.Problem{{Key: key, Value: out, Message: fmt.Sprintf("Invalid value %s for configuration %s: %s also contains this topic, so the transform would read its own output without end; set another output topic.", out, key, from)}}
+	return []configdef.Problem{configdef.Invalid(key, out, from+
+		" also contains this topic, so the transform would read its own output without end; set another output topic.")}
 }
 
 // checkBoundary refuses transactions of the source's where there are none.

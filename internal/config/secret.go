@@ -172,8 +172,7 @@ func (r Redactor) static(problems []configdef.Problem) []configdef.Problem {
 // dynamic redacts what a connector found.
 func (r Redactor) dynamic(problems []configdef.Problem) []configdef.Problem {
 	for i, p := range problems {
-		problems[i].Message, problems[i].Cause = r.Text(p.Message), r.Text(p.Cause)
-		problems[i].Value = r.Text(p.Value)
+		problems[i] = p.Redact(r.Text)
 		if r.refers(p.Key) {
 			problems[i].Value = r.given[p.Key]
 		}

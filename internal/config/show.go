@@ -49,8 +49,7 @@ func HideLogins(problems []configdef.Problem, given map[string]string) []configd
 		if shown != text {
 			// Of a long one, messages have the beginning, which may end within the password.
 			r := strings.NewReplacer(text, shown, configdef.Short(text), configdef.Short(shown))
-			problems[i].Message, problems[i].Value = r.Replace(p.Message), r.Replace(p.Value)
-			problems[i].Cause = r.Replace(p.Cause)
+			problems[i] = p.Redact(r.Replace)
 		}
 	}
 	return problems

@@ -40,9 +40,8 @@ func checkMember(given map[string]string) (problems []configdef.Problem) {
 	byName := "connect-" + given["name"]
 	group, sought := cmp.Or(given[config.GroupOverride], byName), cmp.Or(given[icebergGroup], byName)
 	if group != sought {
-		problems = append(problems, configdef.Problem{Key: icebergGroup, Value: given[icebergGroup], Message: fmt.Sprintf(
-			"Invalid value %s for configuration %s: the plugin would commit no rows; set it to the connector's "+
-				"consumer group, %s", sought, icebergGroup, group)})
+		cause := "the plugin would commit no rows; set it to the connector's consumer group, " + group
+		problems = append(problems, configdef.Invalid(icebergGroup, sought, cause))
 	}
 	return problems
 }

@@ -129,9 +129,9 @@ func (m *mix) check(ctx context.Context) []configdef.Problem {
 	header := m.java[headerConverter]
 	text := header == "" || header == converters[convert.Simple] || header == converters[convert.String]
 	if m.own[smt.Transforms] != "" && !text {
-		problems = append(problems, configdef.Problem{Key: headerConverter, Value: header, Message: fmt.Sprintf(
-			"Invalid value %s for configuration %s: Millrace runs the transforms %s for this plugin, and they need "+
-				"headers as text; use simple or string", header, headerConverter, m.own[smt.Transforms])})
+		problems = append(problems, configdef.Invalid(headerConverter, header, fmt.Sprintf(
+			"Millrace runs the transforms %s for this plugin, and they need headers as text; use simple or string",
+			m.own[smt.Transforms])))
 	}
 	return append(problems, smt.CheckPlugins(ctx, m.own, m.source)...)
 }

@@ -153,5 +153,5 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	case "glue":
 		key = CatalogType
 	}
-	return []configdef.Problem{{Key: key, Message: fmt.Sprintf("Invalid value for configuration %s: %v", key, err)}}
+	return []configdef.Problem{configdef.Unusable(key, "", err.Error())}
 }

@@ -112,7 +112,7 @@ func CheckShape(v configdef.Values) []configdef.Problem {
 		}
 		if m != nil || truncateKey.MatchString(k) || maskKey.MatchString(k) {
 			if err := CheckRegexes(list); err != nil {
-				out = append(out, configdef.Problem{Key: k, Value: list, Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", list, k, err)})
+				out = append(out, configdef.Invalid(k, list, err.Error()))
 			}
 		}
 	}

@@ -3,12 +3,13 @@ package webclient
 import (
 	"context"
 	"crypto/tls"
-	"fmt"
+	"errors"
 	"net"
 	"net/http"
 	"net/url"
 
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/clienttls"
 )
 
 // Check reaches for the endpoint without sending it a request: name, port, certificate, and with OAuth2 a token.
@@ -16,7 +17,10 @@ func Check(ctx context.Context, v configdef.Values) []configdef.Problem {
 	c, err := New(v)
 	if err != nil {
 		key := tlsKeys.Wrong(v)
-		return []configdef.Problem{{Key: key, Value: v.String(key), Message: fmt.Sprintf("Invalid value for configuration %v", err)}}
+		if file, ok := errors.AsType[*clienttls.FileError](err); ok {
+			err = file.Err // without the key
+		}
+		return []configdef.Problem{configdef.Unusable(key, v.String(key), err.Error())}
 	}
 	defer c.Close()
 	var out []configdef.Problem
@@ -25,7 +29,7 @@ func Check(ctx context.Context, v configdef.Values) []configdef.Problem {
 		out = append(out, configdef.Invalid(URL, shown, "cannot connect: "+err.Error()))
 	}
 	if err := c.login.apply(ctx, http.Header{}); err != nil {
-		out = append(out, configdef.Problem{Key: TokenURL, Value: Endpoint(v.String(TokenURL)), Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", Endpoint(v.String(TokenURL)), TokenURL, err)})
+		out = append(out, configdef.Invalid(TokenURL, Endpoint(v.String(TokenURL)), err.Error()))
 	}
 	return out
 }

@@ -186,7 +186,9 @@ func together(v configdef.Values) []configdef.Problem {
 	for _, k := range []string{URL, TokenURL} {
 		if u, err := url.Parse(v.String(k)); err == nil && u.User != nil {
 			shown := shownBy(v)(v.String(k))
-			out = append(out, configdef.Problem{Key: k, Value: shown, Message: fmt.Sprintf("Invalid value %s for configuration %s: the URL contains a login, which would be visible; use %s=basic, %s and %s.", shown, k, AuthType, User, Password)})
+			cause := fmt.Sprintf("the URL contains a login, which would be visible; use %s=basic, %s and %s.",
+				AuthType, User, Password)
+			out = append(out, configdef.Invalid(k, shown, cause))
 		}
 	}
 	if (v.String(SSLCert) == "") != (v.String(SSLKey) == "") {
@@ -196,7 +198,7 @@ func together(v configdef.Values) []configdef.Problem {
 		})
 	}
 	if _, err := ParseHeaders(v.String(Headers), v.String(HeaderSeparator)); err != nil {
-		out = append(out, configdef.Problem{Key: Headers, Value: "[hidden]", Message: fmt.Sprintf("Invalid value for configuration %s: %v", Headers, err)})
+		out = append(out, configdef.Unusable(Headers, "[hidden]", err.Error()))
 	}
 	return out
 }

@@ -159,8 +159,9 @@ func parse(c Config) (settings, []configdef.Problem) {
 		if slices.Contains(Names(), name) {
 			return name
 		}
-		problems = append(problems, configdef.Problem{Key: key, Value: given, Message: fmt.Sprintf(
-			"Invalid value %s for configuration %s: unknown converter; known are %s, and the matching Java classes of Kafka Connect and Confluent", given, key, strings.Join(Names(), ", "))})
+		problems = append(problems, configdef.Invalid(key, given, fmt.Sprintf(
+			"unknown converter; known are %s, and the matching Java classes of Kafka Connect and Confluent",
+			strings.Join(Names(), ", "))))
 		return last
 	}
 	s.key = pick("key.converter", c.Key, c.DefaultKey, JSON)

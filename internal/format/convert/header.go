@@ -44,11 +44,12 @@ func (s *settings) readHeader(c Config) (problems []configdef.Problem) {
 	case slices.Contains(HeaderNames(), alias):
 		s.header = alias
 	default:
-		msg := fmt.Sprintf("Invalid value %s for configuration %s: unknown converter of headers; known are %s, and the matching Java classes of Kafka Connect.", name, headerKey, strings.Join(HeaderNames(), ", "))
+		cause := fmt.Sprintf("unknown converter of headers; known are %s, and the matching Java classes of Kafka Connect.",
+			strings.Join(HeaderNames(), ", "))
 		if near := configdef.Nearest(name, append(HeaderNames(), HeaderClasses()...)); near != "" {
-			msg += fmt.Sprintf(" Did you mean %q?", near)
+			cause += fmt.Sprintf(" Did you mean %q?", near)
 		}
-		problems = append(problems, configdef.Problem{Key: headerKey, Value: name, Message: msg})
+		problems = append(problems, configdef.Invalid(headerKey, name, cause))
 	}
 	v, more := parseOptions(headerOptions, headerKey+".", c.HeaderOptions)
 	problems = append(problems, more...)

@@ -165,8 +165,8 @@ func (o *connectOptions) read(v configdef.Values, prefix, converter, given strin
 	// Kafka Connect's other converters ignore the key, and many configs have it beside them. Who names one of Millrace's
 	// own is told.
 	if asked && (converter == CanalJSON || slices.Contains(Names(), given)) {
-		return []configdef.Problem{{Key: prefix + optSchemas, Value: "true", Message: fmt.Sprintf(
-			"Invalid value true for configuration %s: the %s converter does not support schemas", prefix+optSchemas, converter)}}
+		cause := fmt.Sprintf("the %s converter does not support schemas", converter)
+		return []configdef.Problem{configdef.Invalid(prefix+optSchemas, "true", cause)}
 	}
 	return nil
 }

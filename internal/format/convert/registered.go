@@ -171,8 +171,10 @@ func (s *settings) registrySettings(
 	v, problems := spec.Parse(given)
 	problems = append(problems, spec.Unknown(given)...)
 	for i, p := range problems {
-		problems[i].Key = prefix + p.Key
-		problems[i].Message = strings.Replace(p.Message, p.Key, prefix+p.Key, 1)
+		problems[i] = p.WithKey(prefix + p.Key)
+		if p.Kind == "" {
+			problems[i].Message = strings.Replace(p.Message, p.Key, prefix+p.Key, 1)
+		}
 		if k, ok := spec.Lookup(p.Key); ok && k.Type == configdef.Password && p.Value != "" {
 			problems[i].Value = "[hidden]"
 		}

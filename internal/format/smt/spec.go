@@ -50,7 +50,7 @@ type builder struct {
 
 // wrong is the problem of one key.
 func wrong(key, value, format string, args ...any) []configdef.Problem {
-	return []configdef.Problem{{Key: key, Value: value, Message: fmt.Sprintf("Invalid value %s for configuration %s: %s", value, key, fmt.Sprintf(format, args...))}}
+	return []configdef.Problem{configdef.Invalid(key, value, fmt.Sprintf(format, args...))}
 }
 
 func (c *class) specs() *configdef.Spec {
@@ -168,8 +168,8 @@ func parse(given map[string]string, o Options) ([]step, []configdef.Problem) {
 		if name := t.values.String("predicate"); name != "" {
 			p, known := byName[name]
 			if !known {
-				problems = append(problems, configdef.Problem{Key: t.prefix + "predicate", Value: name, Message: fmt.Sprintf(
-					"Invalid value %s for configuration %spredicate: unknown predicate; predicates lists %v", name, t.prefix, slices.Sorted(maps.Keys(byName)))})
+				cause := fmt.Sprintf("unknown predicate; predicates lists %v", slices.Sorted(maps.Keys(byName)))
+				problems = append(problems, configdef.Invalid(t.prefix+"predicate", name, cause))
 			}
 			if p.ok && p.class.plugin != nil {
 				s.whenPlugin = p.plug(o.Source)
@@ -242,7 +242,7 @@ func read(own map[string]string, list, alias string, classes []*class, common *c
 			return it, prefixed(bad, prefix)
 		}
 		if !typed {
-			return it, prefixed([]configdef.Problem{{Key: "type", Message: `Missing required configuration "type" which has no default value.`}}, prefix)
+			return it, []configdef.Problem{configdef.Missing(prefix + "type")}
 		}
 		var known []string
 		for _, c := range classes {
@@ -264,10 +264,7 @@ func read(own map[string]string, list, alias string, classes []*class, common *c
 // prefixed binds problems of a transform's own keys to the keys as the config has them.
 func prefixed(problems []configdef.Problem, prefix string) []configdef.Problem {
 	for i, p := range problems {
-		problems[i].Key = prefix + p.Key
-		for _, before := range []string{"configuration ", `configuration "`, `configuration key "`} {
-			problems[i].Message = strings.Replace(problems[i].Message, before+p.Key, before+prefix+p.Key, 1)
-		}
+		problems[i] = p.WithKey(prefix + p.Key)
 	}
 	return problems
 }

@@ -73,9 +73,7 @@ var mappingStage = &class{
 	build: func(b builder) (transform, []configdef.Problem) {
 		var out []configdef.Problem
 		for _, p := range parseStage(stageConfig("mapping", b.Given())) {
-			p.Message = strings.ReplaceAll(p.Message, mapping, expression)
-			p.Key = expression
-			out = append(out, p)
+			out = append(out, p.WithKey(expression))
 		}
 		return nil, out
 	},
