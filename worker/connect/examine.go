@@ -78,7 +78,7 @@ func (h *Hosts) examine(ctx context.Context, config map[string]string) ([]config
 	var keys []connectors.KeyState
 	for _, k := range r.Keys {
 		for _, e := range k.Errors {
-			problems = append(problems, configdef.Problem{Key: k.Name, Value: config[k.Name], Message: e})
+			problems = append(problems, decodeProblem(k.Name, config[k.Name], e))
 		}
 		if k.Definition == nil {
 			continue

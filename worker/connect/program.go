@@ -457,7 +457,7 @@ func (h home) validate(ctx context.Context, config map[string]string) []configde
 	var out []configdef.Problem
 	for _, k := range r.Keys {
 		for _, e := range k.Errors {
-			out = append(out, configdef.Problem{Key: k.Name, Value: config[k.Name], Message: e})
+			out = append(out, decodeProblem(k.Name, config[k.Name], e))
 		}
 	}
 	return out
