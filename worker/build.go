@@ -71,16 +71,17 @@ func (w *Worker) task(
 	if p, ok := connectors.Lookup(raw[config.ConnectorClass]); ok {
 		u.Eager = p.Watches
 	}
+	forUser := d.ErrorForUser
 	u.Renew = func(ctx context.Context) error {
 		d, c, err := w.configured(d, raw)
 		if err == nil && c.plugin.Kind != connectors.KindSource {
 			err = d.Renew(ctx)
 		}
-		return secrets.Error(err)
+		return forUser(err)
 	}
 	return func(ctx context.Context, live *runner.Live) (err error) {
 		secrets.Learn(raw)
-		defer func() { err = secrets.Error(err) }()
+		defer func() { err = forUser(err) }()
 		d, c, err := w.configured(d, raw)
 		if err != nil {
 			return err
@@ -92,7 +93,7 @@ func (w *Worker) task(
 		start, stop := smt.Plugins(ctx, d.Connector, d.Logger, func() func() { return live.Call(runner.WaitPlugin) })
 		defer stop()
 		d.Live, d.Throttle = live, runner.NewThrottle(int(v.Int(config.MaxRecordsPerSecond)))
-		d.Settings.Retry.Note = noteRetries(live, d.Progress, secrets, d.Logger)
+		d.Settings.Retry.Note = noteRetries(live, d.Progress, forUser, d.Logger)
 		if t := sourceOffsetsTopic(p, v); t != "" {
 			d.OffsetsTopic = t
 		}
@@ -243,14 +244,16 @@ func transforms(resolved map[string]string, o smt.Options) (func(*record.Record)
 }
 
 // noteRetries shows in status why a task tries something again in place, counts that, and logs it once.
-func noteRetries(live *runner.Live, progress *runner.Progress, secrets *config.Secrets, log *slog.Logger) func(error) {
+func noteRetries(
+	live *runner.Live, progress *runner.Progress, forUser func(error) error, log *slog.Logger,
+) func(error) {
 	return func(why error) {
 		if why == nil {
 			live.Retrying("")
 			return
 		}
 		progress.Retried()
-		why = secrets.Error(why)
+		why = forUser(why)
 		if live.Retrying(why.Error()) {
 			log.Warn("an operation failed; the task retries it (errors.retry.timeout)", "err", why)
 		}
@@ -272,7 +275,7 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 		Dead: deadletter.Policy{
 			TolerateAll: v.String(config.ErrorsTolerance) == "all", Log: v.Bool(config.ErrorsLogEnable), Messages: v.Bool(config.ErrorsLogMessages),
 			Topic: v.String(config.DeadTopic), Context: v.Bool(config.DeadContext),
-			Connector: d.Connector, Class: p.Class, Task: d.Task, Logger: d.Logger, Hide: d.Secrets.Error, Counter: d.Progress,
+			Connector: d.Connector, Class: p.Class, Task: d.Task, Logger: d.Logger, Hide: d.ErrorForUser, Counter: d.Progress,
 		},
 	}
 	s.Contracts = v.String(config.StreamContracts)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/auth/tlsfile"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/function/failed"
@@ -498,7 +499,11 @@ func (w *Worker) start(ctx context.Context, k unitKey, a *clusterv1.Assignment, 
 		r.plan = w.newPlanner(a, log)
 		attempt = func(ctx context.Context, live *runner.Live) error {
 			secrets.Learn(r.plan.current().Config)
-			return r.plan.run(ctx, live)
+			err := r.plan.run(ctx, live)
+			if a.Pipeline != "" {
+				return configdef.ForPipeline(err)
+			}
+			return err
 		}
 		u.Mended = r.plan.wake // which it takes from itself while it works
 	} else {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/convert"
@@ -197,6 +198,15 @@ type Deps struct {
 // TransactionalID is the task's own.
 func (d Deps) TransactionalID() string {
 	return kafka.TransactionalID(d.ClusterID, d.Connector, d.Task)
+}
+
+// ErrorForUser returns an error as it may leave the task: without secrets, and with its text for a
+// pipeline if the task belongs to one. It returns nil for nil.
+func (d Deps) ErrorForUser(err error) error {
+	if d.Pipeline != "" {
+		err = configdef.ForPipeline(err)
+	}
+	return d.Secrets.Error(err)
 }
 
 // VoidBelow is the epoch from which on a sink's own offset of a partition counts; see connectors.TaskContext.

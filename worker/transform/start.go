@@ -156,13 +156,12 @@ func (s *session) checkConfig(d *transformv1.DescribeResponse) error {
 	for _, k := range d.Config {
 		known[k.Name] = true
 		if _, given := s.opts.Config[k.Name]; k.Required && !given {
-			bad = append(bad, fmt.Sprintf("Missing required configuration %q which has no default value.",
-				spec.ConfigPrefix+k.Name))
+			bad = append(bad, fmt.Sprintf("A value is missing for %s.", spec.ConfigPrefix+k.Name))
 		}
 	}
 	for k := range s.opts.Config {
 		if !known[k] {
-			bad = append(bad, fmt.Sprintf("Unknown configuration key %q: function %s has no such setting.",
+			bad = append(bad, fmt.Sprintf("Unknown key %q: function %s has no such setting.",
 				spec.ConfigPrefix+k, d.Name))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
@@ -154,7 +155,7 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 		if err != nil {
 			code, _ := connectors.CodeOf(err)
 			p.add(api.SeverityError, m.Part, connectors.Finding{
-				Code: cmp.Or(code, connectors.CodeCheckFailed), Message: err.Error(),
+				Code: cmp.Or(code, connectors.CodeCheckFailed), Message: configdef.PipelineText(err),
 			})
 		}
 		if len(problems)+len(check.outage) == 0 && err == nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/pipeline/incidents"
@@ -89,7 +90,8 @@ func (w *watcher) finishChange(ctx context.Context, _ *supervisor.Supervisor) {
 	var problems []api.PipelineProblem
 	if err := w.service.rollout.FinishChange(ctx, w.name); err != nil && ctx.Err() == nil {
 		problems = append(problems, api.PipelineProblem{
-			Severity: api.SeverityWarning, Code: string(connectors.CodeConnectorPaused), Part: w.name, Message: err.Error(),
+			Severity: api.SeverityWarning, Code: string(connectors.CodeConnectorPaused), Part: w.name,
+			Message: configdef.PipelineText(err),
 		})
 		if !slices.Equal(problems, w.board.WarningsOf(live.ChangeChore)) {
 			w.log.Warn("cannot finish a change of the pipeline", "err", err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/definition"
@@ -175,7 +176,8 @@ func (w *watcher) Work(ctx context.Context, job *supervisor.Job, batch control.B
 	case w.service.cluster.KnowsOrders() && job.Clear(ctx, task):
 		message, verdict := "Records were lost, so Millrace starts this part anew, and repairs the copies.", control.Omitted
 		if err := w.service.rollout.ReplacePart(ctx, p, task.ID.Target); err != nil {
-			message, verdict = "Records were lost, and Millrace cannot start this part anew: "+err.Error(), control.Failed
+			message = "Records were lost, and Millrace cannot start this part anew: " + configdef.PipelineText(err)
+			verdict = control.Failed
 		}
 		w.log.Warn("a connector has lost records", "part", task.ID.Target, "action", message)
 		w.board.ChangeHistory(func(h *incidents.History) {

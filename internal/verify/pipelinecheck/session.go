@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/tabular"
@@ -135,7 +136,7 @@ func (s *session) announce(step string) { s.step(func() string { return step }) 
 // explain returns the text of an error without the values of secret references. The error of a
 // connection gets the keys of the pipeline's file.
 func (s *session) explain(err error) string {
-	text := err.Error()
+	text := configdef.PipelineText(err)
 	for _, e := range s.ends {
 		text = config.NewRedactor(e.Config).Text(text)
 	}
