@@ -90,22 +90,8 @@ var (
 	)
 )
 
-// The forms in which Kafka Connect, and so each connector, refuses a key.
-var (
-	invalidValue = regexp.MustCompile(`(?s)Invalid value (.*?) ?for configuration ([^\s:]+): `)
-	missingKey   = regexp.MustCompile(`Missing required configuration "([^"]+)" which has no default value\.`)
-	unknownKey   = regexp.MustCompile(`Unknown configuration key "([^"]+)"\.(?: Did you mean "([^"]+)"\?)?`)
-)
-
 // Rewrite returns a text with the file's names for the member's keys.
 func (w Wording) Rewrite(text string) string {
-	if at := invalidValue.FindStringSubmatchIndex(text); at != nil {
-		return w.Rewrite(text[:at[0]]) + w.describeInvalid(text[at[4]:at[5]], text[at[2]:at[3]]) + w.Rewrite(text[at[1]:])
-	}
-	if found := missingKey.FindStringSubmatch(text); found != nil {
-		before, after, _ := strings.Cut(text, found[0])
-		return w.Rewrite(before) + "A value is missing for " + w.nameKey(found[1]) + "." + w.Rewrite(after)
-	}
 	text = namePipeline(rephraser.Replace(text))
 	for _, m := range slices.Backward(findMentions(text)) {
 		if t := w.vocabulary().LookUp(m.Key); t.replaces(m.Key) && !w.isTable(m.Key) {
@@ -113,22 +99,6 @@ func (w Wording) Rewrite(text string) string {
 		}
 	}
 	return polisher.Replace(text)
-}
-
-func (w Wording) nameKey(key string) string {
-	return cmp.Or(w.vocabulary().LookUp(key).describe(""), key)
-}
-
-// describeInvalid begins the message about a key's value. It leaves out a value that the user has not
-// written in this form, such as the regular expression for a pattern.
-func (w Wording) describeInvalid(key, value string) string {
-	switch t := w.vocabulary().LookUp(key); {
-	case t.Kind == termInternal, t.Kind == TermURL:
-		return ""
-	case t.Kind == termField && !strings.HasSuffix(key, definition.KeyFunction):
-		return t.field + ": "
-	}
-	return strings.TrimSpace("Invalid value "+value) + " for " + w.nameKey(key) + ": "
 }
 
 // replaces reports whether the file has another name for a key.
@@ -215,21 +185,53 @@ func (w Wording) RewriteProblem(p api.PipelineProblem) api.PipelineProblem {
 // DescribeRefusal returns the plan's error for a problem of the member's config.
 func (w Wording) DescribeRefusal(problem configdef.Problem) api.PipelineProblem {
 	v := w.vocabulary()
+	t := v.LookUp(problem.Key)
 	out := api.PipelineProblem{
 		Severity: api.SeverityError, Code: string(connectors.CodeInvalidConfig), Part: v.member.Part,
-		Field: cmp.Or(v.LookUp(problem.Key).field, v.path), Message: problem.Message,
+		Field: cmp.Or(t.field, v.path),
 	}
-	found := unknownKey.FindStringSubmatch(problem.Message)
-	if found == nil {
-		return w.RewriteProblem(out)
-	}
-	out.Message = "Unknown key: " + w.nameKey(problem.Key) + "."
-	switch near := v.LookUp(found[2]); {
-	case near.replaces(found[2]):
-		out.Message += " Did you mean " + near.describe("") + "?"
-	case near.Kind == termConfig:
-		_, key, _ := strings.Cut(near.field, ".config.")
-		out.Message += " Did you mean " + key + "?"
+	name := cmp.Or(t.describe(""), configdef.Short(problem.Key))
+	switch problem.Kind {
+	case configdef.MissingKey:
+		out.Message = problem.PipelineMessage(name)
+	case configdef.UnknownKey:
+		out.Message = problem.PipelineMessage(name) + v.suggest(problem.Suggestion)
+	case configdef.InvalidValue, configdef.UnusableValue:
+		out.Message = problem.Cause
+		out = w.RewriteProblem(out)
+		problem.Cause = out.Message
+		out.Message = t.describeInvalid(problem, name)
+	default:
+		out.Message = problem.Message
+		out = w.RewriteProblem(out)
 	}
 	return out
+}
+
+// describeInvalid words the problem of the term's value. It leaves out a value that the user has not
+// written in this form, such as the regular expression for a pattern.
+func (t term) describeInvalid(problem configdef.Problem, name string) string {
+	switch {
+	case t.Kind == termInternal, t.Kind == TermURL:
+		return problem.Cause
+	case t.Kind == termField && !strings.HasSuffix(problem.Key, definition.KeyFunction):
+		return t.field + ": " + problem.Cause
+	}
+	return problem.PipelineMessage(name)
+}
+
+// suggest returns the sentence that offers a key in place of an unknown one. It returns "" if the
+// file cannot set that key.
+func (v *Vocabulary) suggest(key string) string {
+	if key == "" {
+		return ""
+	}
+	switch near := v.LookUp(key); {
+	case near.replaces(key):
+		return " Did you mean " + near.describe("") + "?"
+	case near.Kind == termConfig:
+		_, name, _ := strings.Cut(near.field, ".config.")
+		return " Did you mean " + name + "?"
+	}
+	return ""
 }

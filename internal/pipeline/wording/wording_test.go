@@ -210,6 +210,46 @@ func TestEachExpandedKeyHasField(t *testing.T) {
 	}
 }
 
+// A pipeline would show Kafka Connect's sentence, with the connector's key, for a problem without a kind.
+func TestChecksUseKindsOfProblems(t *testing.T) {
+	t.Parallel()
+	allowed := []string{
+		"connectors/configdef/problem.go",
+		"internal/config/node.go", "internal/config/security.go", // the node's own settings
+		"coordinator/herder/herder.go", // a null in a request
+	}
+	for _, m := range scanMessages(t) {
+		if strings.Contains(m.Text, " for configuration ") && !slices.Contains(allowed, m.File) {
+			t.Errorf("%s:%d must use configdef.Invalid or Unusable: %s", m.File, m.Line, m.Text)
+		}
+	}
+}
+
+func TestRefusalsComeFromFields(t *testing.T) {
+	t.Parallel()
+	spec := fixture.Parse(t, fixture.FileWithSteps)
+	w := NewWording(spec, fixture.Expand(t, spec).End("copy"), fixture.NoTables)
+	unknown := func(near string) configdef.Problem {
+		return configdef.Problem{Kind: configdef.UnknownKey, Key: "a.b", Suggestion: near}
+	}
+	for problem, want := range map[configdef.Problem]string{
+		configdef.Missing("connection.url"):           "A value is missing for the URL.",
+		configdef.Invalid("batch.size", "a: b", "no"): "Invalid value a: b for targets[0].config.batch.size: no",
+		configdef.Unusable("batch.size", "1", "no"):   "Invalid value for targets[0].config.batch.size: no",
+
+		configdef.Invalid("connection.url", "x", "set drop.enabled=true"): "set on_drop: drop",
+		unknown("table.shape"): "Unknown key: a.b. Did you mean targets[0].shape?",
+		unknown("batch.size"):  "Unknown key: a.b. Did you mean batch.size?",
+		unknown("topics"):      "Unknown key: a.b.",
+		unknown(""):            "Unknown key: a.b.",
+	} {
+		problem.Message = "This text must not matter."
+		if got := w.DescribeRefusal(problem).Message; got != want {
+			t.Errorf("%+v became %q, want %q", problem, got, want)
+		}
+	}
+}
+
 func TestAdvicePlacesKeysWithoutField(t *testing.T) {
 	t.Parallel()
 	spec := fixture.Parse(t, fixture.FileWithSteps)
