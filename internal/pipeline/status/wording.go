@@ -93,23 +93,16 @@ func SubjectOf(p *stored.Pipeline, m stored.Member) string {
 
 // messageOf names the member in a problem's message. Its connector knows only tasks and "the step".
 func messageOf(p *stored.Pipeline, m stored.Member, problem health.Problem) string {
-	subject, message := SubjectOf(p, m), problem.Message
-	if problem.Predicate != "" {
-		message = subject + " " + problem.Predicate
-		if problem.Task > 0 {
-			message = fmt.Sprintf("%s (task %d) %s", subject, problem.Task, problem.Predicate)
-		}
+	subject := SubjectOf(p, m)
+	switch {
+	case problem.Predicate != "" && problem.Task > 0:
+		return fmt.Sprintf("%s (task %d) %s", subject, problem.Task, problem.Predicate)
+	case problem.Predicate != "":
+		return subject + " " + problem.Predicate
+	case m.Role == api.RoleStep:
+		return subject + ": " + problem.Message
 	}
-	if m.Role != api.RoleStep {
-		return message
-	}
-	if before, after, ok := strings.Cut(message, "The step fails on "); ok {
-		return before + subject + " fails on " + after
-	}
-	if problem.Predicate != "" {
-		return message
-	}
-	return subject + ": " + message
+	return problem.Message
 }
 
 // functionAdvice returns a further line for the fix of a failed step, or "" if the member runs no
