@@ -488,7 +488,7 @@ func usable(raw map[string]string) (parsed, error) {
 	p, ok := connectors.Lookup(raw[config.ConnectorClass])
 	if !ok || workerplugins.IsStandIn(p.Spec) {
 		// Another node may have the plugin, or this one still examines it.
-		return parsed{}, connectors.Retriable(fmt.Errorf("this node does not have the connector class %q. %s",
+		return parsed{}, connectors.Retriable(fmt.Errorf("this node lacks the plugin %q. %s",
 			raw[config.ConnectorClass], config.HowToInstall(raw[config.ConnectorClass])))
 	}
 	v, resolved, problems := config.Parse(config.Full(p), raw)

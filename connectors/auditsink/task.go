@@ -166,8 +166,8 @@ func (t *task) chain(ctx context.Context, tp connectors.TopicPartition) (*chain,
 	}
 	switch {
 	case known.N > 0 && (last == nil || last.Chain != id || last.N < known.N):
-		return nil, fmt.Errorf("the audit log of %s-%d in %s had %d entries and now has %d: entries were removed, or the log is on another machine. Keep the existing log, and start a new one with another %s or %s",
-			tp.Topic, tp.Partition, t.store.shown(), known.N, c.n, Path, Table)
+		return nil, fmt.Errorf("the audit log of %s-%d in %s had %d entries and now has %d: entries were removed, or the log is on another machine. Keep the existing log, and start a new one in another directory or table",
+			tp.Topic, tp.Partition, t.store.shown(), known.N, c.n)
 	case last != nil && last.N == known.N && last.Hash != known.Hash:
 		return nil, fmt.Errorf("the audit log of %s-%d in %s: entry %d is not the one that the task wrote; run millrace verify audit", tp.Topic, tp.Partition, t.store.shown(), last.N)
 	case c.epoch > t.tc.Epoch:

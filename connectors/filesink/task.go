@@ -228,7 +228,7 @@ func (t *task) look(it *item) (bool, error) {
 			return false, nil
 		}
 		if t.rows {
-			return false, fmt.Errorf("the value is a %T, but this %s needs a row with columns: set value.converter to the converter that wrote the topic", it.r.Value, Format)
+			return false, fmt.Errorf("the value is a %T, but this file format needs a row with columns: set value.converter to the converter that wrote the topic", it.r.Value)
 		}
 		return true, nil
 	}

@@ -330,11 +330,13 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 		}}
 	}
 	s.whole, s.extension.Shard = s.whole || s.events, v.String(cdc.KeyShard)
-	if shard := strings.ToLower(s.extension.Shard); shard != "" && (!s.events || shard == "_id" || shard == "doc") {
-		return nil, []configdef.Problem{{
-			Key: cdc.KeyShard, Value: s.extension.Shard,
-			Message: "shard.column needs table.events.enabled=true, and another name than _id and doc.",
-		}}
+	if shard := s.extension.Shard; shard != "" && !s.events {
+		message := "shard.column needs table.events.enabled=true."
+		return nil, []configdef.Problem{{Key: cdc.KeyShard, Value: shard, Message: message}}
+	}
+	if shard := s.extension.Shard; strings.EqualFold(shard, "_id") || strings.EqualFold(shard, "doc") {
+		message := "shard.column needs another name than _id and doc."
+		return nil, []configdef.Problem{{Key: cdc.KeyShard, Value: shard, Message: message}}
 	}
 	if problems := cdc.NeedsEvents(v, cdc.ReloadRequestsKey); len(problems) > 0 {
 		return nil, problems

@@ -82,7 +82,7 @@ func (s *settings) inspect(ctx context.Context, c *mongo.Client) error {
 	case h.SetName == "" && !h.mongos():
 		return bad(keyURI, "[hidden]", "The server is not a member of a replica set and has no log of changes: start it with --replSet and run rs.initiate(); one member is enough.")
 	case h.mongos() && s.oplog:
-		return bad(keyCapture, "oplog", "A mongos has no oplog: use a capture.mode with change streams, or one connector for each shard.")
+		return bad(keyCapture, "oplog", "A mongos has no oplog: use a capture.mode with change streams, or one source for each shard.")
 	}
 	if s.oplog {
 		_, err = newestEntry(ctx, c)

@@ -526,7 +526,7 @@ func (c *catalogTable) skipped(shaping *cdc.Shaping) bool {
 
 // errVersioned refuses tables whose history is logged like rows of theirs.
 func errVersioned(names string) error {
-	return fmt.Errorf("the connector does not support tables WITH SYSTEM VERSIONING, because the binlog mixes their old and current rows: exclude %s with %s, or in a pipeline with exclude", names, cdc.KeyTableExclude)
+	return fmt.Errorf("the connector does not support tables WITH SYSTEM VERSIONING, because the binlog mixes their old and current rows: exclude %s with %s", names, cdc.KeyTableExclude)
 }
 
 // build makes the captured table and the codecs. wire is nil for a shape that only the snapshot uses.

@@ -242,8 +242,8 @@ func (m *mailer) explain(err error, login bool) error {
 	case errors.As(err, &cert):
 		f.err = fmt.Errorf("%w; set %s to the file of the certificate authority", f.err, webclient.SSLCA)
 	case code == 0 && (strings.Contains(err.Error(), "does not support") || errors.Is(err, mail.ErrNoSupportedAuthDiscovered)):
-		f.err = fmt.Errorf("%w; check the user. To send without encryption and login, add security=none to a "+
-			"pipeline's URL, or set %s=none in a connector", f.err, SMTPSecurity)
+		f.err = fmt.Errorf("%w; check the user. To send without encryption and login, set %s=none",
+			f.err, SMTPSecurity)
 	default:
 		f.passing = true
 	}

@@ -190,10 +190,14 @@ func together(v configdef.Values) (out []configdef.Problem) {
 	if !v.OK(Channel) {
 		return nil
 	}
+	subject := Channel + "=" + channel
+	if channel == "mail" {
+		subject = "Mail"
+	}
 	need := func(keys ...string) {
 		for _, k := range keys {
 			if v.OK(k) && v.String(k) == "" {
-				out = append(out, configdef.Problem{Key: k, Message: fmt.Sprintf("%s=%s needs %s.", Channel, channel, k)})
+				out = append(out, configdef.Problem{Key: k, Message: fmt.Sprintf("%s needs %s.", subject, k)})
 			}
 		}
 	}

@@ -246,8 +246,8 @@ func (s *settings) refusals(info *serverInfo, tables []found) (problems cdc.Refu
 	if len(lacking) > 0 {
 		problems.Add(connectors.CodeTableNotCaptured, keyPublication, s.publication,
 			"Publication %s lacks %s", s.publication, some(lacking)).
-			Advise("run ALTER PUBLICATION %s ADD TABLE %s, set %s=filtered, or exclude the tables in %s",
-				quoteName(s.publication), some(lacking), keyAutocreate, keyTableInclude)
+			Advise("run ALTER PUBLICATION %s ADD TABLE %s, set %s=filtered, or leave the tables out with %s or %s",
+				quoteName(s.publication), some(lacking), keyAutocreate, keyTableExclude, keyTableInclude)
 	}
 	if len(foreign) > 0 {
 		problems.Add(connectors.CodeMissingPrivilege, keyPublication, s.publication,

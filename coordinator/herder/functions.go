@@ -245,7 +245,7 @@ func (cv clusterView) eachTask(function string, f func(connector string, task in
 func version(in api.DeployFunction) (*commandv1.FunctionVersion, error) {
 	p, ok := connectors.Lookup(transformClass)
 	if !ok {
-		return nil, fault.New(fault.Internal, "this node does not have the connector class %q", transformClass)
+		return nil, fault.New(fault.Internal, "this node lacks the plugin %q", transformClass)
 	}
 	settings := maps.Clone(in.Settings)
 	if settings == nil {

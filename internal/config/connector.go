@@ -527,7 +527,7 @@ func checkBoundary(p *connectors.Plugin, given map[string]string) []configdef.Pr
 	case given[connectors.StreamTopicKey] != "" && given[ExactlyOnce] == "disabled":
 		return []configdef.Problem{{
 			Key: ExactlyOnce, Value: given[ExactlyOnce],
-			Message: "A stream topic needs transactions; remove this key or " + connectors.StreamTopicKey + ".",
+			Message: "A stream topic needs transactions; remove this key.",
 		}}
 	case p.Kind != connectors.KindSource || given[Boundary] != BoundaryConnector:
 		return nil

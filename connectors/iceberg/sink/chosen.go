@@ -112,7 +112,7 @@ func (t *task) checkLayout(p *connectors.TargetPlan, src *record.Table, columns 
 	}
 	for _, name := range lake.PartitionColumns(t.v.String(Partitions)) {
 		if !slices.ContainsFunc(src.Columns, func(c record.Column) bool { return strings.EqualFold(c.Name, name) }) {
-			return fmt.Errorf("it lacks column %q, and %s applies to all tables: use %s, or a pipeline's layout",
+			return fmt.Errorf("it lacks column %q, and %s applies to all tables: use %s",
 				name, Partitions, tables.PartitionBy)
 		}
 	}

@@ -138,7 +138,8 @@ func (o *Owners) reportMixed(me owner, r *record.Record) {
 		Table: me.Target,
 		Message: fmt.Sprintf("%s and %s (topic %s) are both written to %s, where rows with the same key replace each other.",
 			first, me.Source, me.Topic, me.Target),
-		Fix: fmt.Sprintf("Add ${database} to %s, or set %s=true if they are shards of one table.", o.formatKey, Merge),
+		Fix: fmt.Sprintf("Give each a name that includes its database (%s), or set %s=true if they are shards of one table.",
+			o.formatKey, Merge),
 	})
 	o.tc.SetFindings("mixed tables", slices.Clone(o.mixed)...)
 }
@@ -216,7 +217,7 @@ func (o *Owners) conflict(me owner) error {
 		spread := other.Source == me.Source && (other.Routed || me.Routed)
 		if other.Target == me.Target && other.Topic != me.Topic && !spread && o.holds(other) {
 			return Errorf(me.Target, "%s (topic %s) and %s (topic %s) would both be written to %s, where their rows "+
-				"replace each other: give each its own name with ${database} or ${topic} in %s, or read only one of the "+
+				"replace each other: give each a name that includes its database or topic (%s), or read only one of the "+
 				"topics. If they are shards of one table, set %s=true",
 				other.Source, other.Topic, me.Source, me.Topic, me.Target, o.formatKey, Merge)
 		}

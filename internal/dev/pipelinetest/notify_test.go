@@ -28,7 +28,7 @@ func TestNotifications(t *testing.T) {
 		}
 	}
 	// --replace concerns only the copy.
-	expect([]string{"target2: public.loans", "target2: mail server", "add security=none"},
+	expect([]string{"target2: public.loans", "target2: mail server", "parameter security=none"},
 		"plan", "p", "--from", source.url(), "--to", copied.url, "--to", mailURL, "--replace", "--columns")
 
 	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: "%s"}], targets: [{name: mail, url: "%s&security=none"},

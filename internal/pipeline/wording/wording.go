@@ -33,10 +33,6 @@ func NewWording(spec api.PipelineSpec, m stored.Member, isTable func(string) boo
 // rephrasings has pairs of a connector's advice and a pipeline's, where another name for the key would
 // not make the advice right.
 var rephrasings = []string{
-	"exclude the tables in table.include.list", "add the tables to the pipeline's key exclude",
-	"schema.include.list and table.include.list; their expressions match schema.table",
-	"the pipeline's keys tables and exclude; their patterns are table or schema.table",
-	"table.exclude.list, or in a pipeline with exclude", "the pipeline's key exclude",
 	"table.replace.enabled=true (in a pipeline, on_existing: replace)", "on_existing: replace",
 	"shard.column and table.merge.enabled=true", "shard_column",
 	"with a route or with ${database}", "with a route",
@@ -45,16 +41,8 @@ var rephrasings = []string{
 	"set index.name.format, or add a route", "add a route",
 	"set index.name.format to the name of an index", "add a route to an index",
 	"set table.name.format so that", "add routes so that",
-	"another table (table.name.format)", "another table with a route",
-	"use table.partition.by, or a pipeline's layout", "use the target's layout",
 	"capture them with separate connectors, each with its own topic.prefix", "copy them with separate pipelines",
-	"another audit.path or audit.table", "another directory or table in the URL",
-	"check database.include.list, collection.include.list", "check the URL's database, the pipeline's key tables",
-	"shard.column needs table.events.enabled=true, and", "shard_column needs",
 	"the same shard.column in the source", "shard_column",
-	"this file.format needs", "this format needs",
-	"a pipeline's URL, or set smtp.security=none in a connector", "the URL",
-	"remove this key or stream.topic", "remove this key",
 	", or set consumer.override.group.id", "",
 	"set consumer.override.group.id", "give the pipeline another name",
 	"Must configure one of transform.mapping, function.name, function.command or function.address",
@@ -64,9 +52,7 @@ var rephrasings = []string{
 	`": check username and password`, `": check the URL's user and password`,
 	"stop the connector and reset its offsets", "run millrace pipeline reload",
 	"read a new snapshot with a new connector", "load all tables again with millrace pipeline reload",
-	"or one connector for each shard", "or one source for each shard",
 	"needs a transform connector with ", "needs ",
-	"does not have the connector class", "lacks the plugin",
 	"connector open", "its start",
 	"connector close", "its shutdown",
 	"Fix the cause; the task continues", "Fix the cause; the pipeline continues",
@@ -84,9 +70,6 @@ var (
 	polisher = strings.NewReplacer(
 		"the URL's user and the URL's password", "the URL's user and password",
 		"the URL's user, the URL's password", "the URL's user and password",
-		"channel=mail needs the URL's", "Mail needs the URL's",
-		"${database} to the pipeline's key routes", "a route with ${schema}",
-		"${database} or ${topic} in the pipeline's key routes", "a route",
 	)
 )
 

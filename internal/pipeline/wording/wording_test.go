@@ -53,7 +53,8 @@ var outsidePipelines = []string{
 	"the URL contains a login", "must not contain the login", "put the login into", "(tasks.max)",
 	// These are about requests and plugins that only plain connectors have.
 	"the partition must be", "Connectors use function", "the plugin uses its consumer group",
-	"database.include.list, table.include.list",
+	"database.include.list, table.include.list", "database.include.list, collection.include.list",
+	"Check schema.include.list",
 	// These are help texts.
 	"connectors/internal/tables/following.go", "What to do when the stream", "determines the database type",
 }
