@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
@@ -20,8 +21,8 @@ type Wait string
 
 // The waits.
 const (
-	WaitOpen     Wait = "connector open"
-	WaitClose    Wait = "connector close"
+	WaitOpen     Wait = health.WaitOpen
+	WaitClose    Wait = health.WaitClose
 	WaitSource   Wait = "source read"
 	WaitPut      Wait = "sink put"
 	WaitFlush    Wait = "sink flush"
@@ -45,7 +46,8 @@ type HangError struct {
 
 // Error says what hangs, and for how long.
 func (e *HangError) Error() string {
-	return fmt.Sprintf("the connector hangs: %s has not returned for %v (task.hang.timeout.ms); the worker aborted the attempt", e.On, e.For.Round(time.Millisecond))
+	return fmt.Sprintf("the connector hangs: %s has not returned for %v (task.hang.timeout.ms); the worker aborted the attempt",
+		health.DescribeWait(string(e.On)), e.For.Round(time.Millisecond))
 }
 
 // PanicError is the end of an attempt that panicked.

@@ -53,9 +53,6 @@ var rephrasings = []string{
 	"stop the connector and reset its offsets", "run millrace pipeline reload",
 	"read a new snapshot with a new connector", "load all tables again with millrace pipeline reload",
 	"needs a transform connector with ", "needs ",
-	"connector open", "its start",
-	"connector close", "its shutdown",
-	"Fix the cause; the task continues", "Fix the cause; the pipeline continues",
 	// A pipeline's repair deletes these rows.
 	" After a new snapshot outside a pipeline, the sinks' tables can still contain rows that the source has deleted " +
 		"in the meantime. To delete these rows, run millrace verify table --source CONNECTOR --sink SINK --repair when " +

@@ -76,6 +76,8 @@ var mayNameConnectors = []string{
 	// A pipeline's expansion excludes these mistakes.
 	"worker/pipe/tables.go", "use a connector for each kind", "use a transform connector", "no pipeline's target",
 	"connector-defined", "has the unknown kind",
+	// These are values of a REST field, which messages show in other words.
+	"connector open", "connector close",
 	// These are about the whole node, or for programmers.
 	"internal/config/class.go", "internal/config/node.go", "quiet connectors", "connectors: ", "of the step or connector",
 	// These are help texts.

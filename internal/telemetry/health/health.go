@@ -126,6 +126,23 @@ func (u Unit) subject() string {
 	return fmt.Sprint("Task ", u.Task)
 }
 
+// The waits of a task whose names do not fit into a sentence. REST shows these values.
+const (
+	WaitOpen  = "connector open"
+	WaitClose = "connector close"
+)
+
+// DescribeWait names what a task waits for, in a sentence about that task.
+func DescribeWait(wait string) string {
+	switch wait {
+	case WaitOpen:
+		return "its start"
+	case WaitClose:
+		return "its shutdown"
+	}
+	return wait
+}
+
 // judgeState returns the reason why a unit does not move records, if there is one.
 func (c Connector) judgeState(u Unit) []Problem {
 	progress := u.Status.GetProgress()
@@ -149,7 +166,7 @@ func (c Connector) judgeState(u Unit) []Problem {
 		p.Fix = "This is normal for a few seconds after a change. If it lasts, see millrace cluster status."
 	case u.State == "RUNNING" && progress.GetStall() != nil:
 		p = Problem{Kind: Stalled, Code: connectors.CodeTaskStalled, Severity: Error}
-		p.Message = "is stalled: it waits for " + progress.Stall.WaitsFor + "."
+		p.Message = "is stalled: it waits for " + DescribeWait(progress.Stall.WaitsFor) + "."
 		if cause, _, _ := strings.Cut(progress.Retrying, "\n"); cause != "" {
 			p.Message += " It retries after this error: " + cause
 		}
@@ -159,6 +176,9 @@ func (c Connector) judgeState(u Unit) []Problem {
 		p = Problem{Kind: Retrying, Code: connectors.CodeTaskRetrying, Severity: Warning}
 		p.Message = "retries an operation: " + cause
 		p.Fix = "Fix the cause; the task continues by itself."
+		if c.Pipeline != "" {
+			p.Fix = "Fix the cause; the pipeline continues by itself."
+		}
 	default:
 		return nil
 	}
