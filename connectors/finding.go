@@ -12,6 +12,9 @@ type Finding struct {
 	// Fix says how to solve the problem, as a statement or a config key where possible. With an
 	// Action it says only what the user must do besides, and may be empty.
 	Fix string
+	// PipelineFix, if set, replaces Fix in a pipeline. It is for a fix that differs there by more than
+	// the name of a key. A connector in another program reports only Fix.
+	PipelineFix string `json:",omitempty"`
 	// Code is the kind of problem. Programs decide by it, never by Message.
 	Code Code `json:",omitempty"`
 	// Action is the part of the fix that a command of Millrace does.

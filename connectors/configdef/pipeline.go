@@ -1,6 +1,7 @@
 package configdef
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -56,6 +57,23 @@ func (r *reworded) Error() string        { return r.text }
 func (r *reworded) PipelineText() string { return r.text }
 func (r *reworded) Unwrap() error        { return r.err }
 
+// Advice is the end of an error's text in two forms. It is for a fix that differs in a pipeline by more
+// than the name of a key. Each form begins with its own separator, and may be empty.
+type Advice struct{ Connector, Pipeline string }
+
+// WithAdvice returns a PipelineError that appends the advice to the text of err, which must not be nil.
+// A connector in another program reports only the form for connectors.
+func WithAdvice(err error, advice Advice) error { return &advised{err, advice} }
+
+type advised struct {
+	err    error
+	advice Advice
+}
+
+func (a *advised) Error() string        { return a.err.Error() + a.advice.Connector }
+func (a *advised) PipelineText() string { return PipelineText(a.err) + a.advice.Pipeline }
+func (a *advised) Unwrap() error        { return a.err }
+
 // PipelineText lists the problems without Kafka Connect's phrases, one a line.
 func (e *Error) PipelineText() string {
 	lines := make([]string, len(e.Problems))
@@ -65,18 +83,27 @@ func (e *Error) PipelineText() string {
 	return strings.Join(lines, "\n")
 }
 
+// PipelineDetail returns the free text of the problem for the user of a pipeline: the cause, or the
+// whole message if the problem has no Kind.
+func (p Problem) PipelineDetail() string {
+	if p.Kind == "" {
+		return cmp.Or(p.InPipeline, p.Message)
+	}
+	return cmp.Or(p.InPipeline, p.Cause)
+}
+
 // PipelineMessage returns the message for the user of a pipeline, who knows the key by the given name.
 // It leaves out the Suggestion, which needs a name too.
 func (p Problem) PipelineMessage(name string) string {
 	switch p.Kind {
 	case InvalidValue:
-		return fmt.Sprintf("%s for %s: %s", strings.TrimSpace("Invalid value "+p.Value), name, p.Cause)
+		return fmt.Sprintf("%s for %s: %s", strings.TrimSpace("Invalid value "+p.Value), name, p.PipelineDetail())
 	case UnusableValue:
-		return fmt.Sprintf("Invalid value for %s: %s", name, p.Cause)
+		return fmt.Sprintf("Invalid value for %s: %s", name, p.PipelineDetail())
 	case MissingKey:
 		return fmt.Sprintf("A value is missing for %s.", name)
 	case UnknownKey:
 		return fmt.Sprintf("Unknown key: %s.", name)
 	}
-	return p.Message
+	return p.PipelineDetail()
 }

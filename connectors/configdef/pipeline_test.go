@@ -4,8 +4,29 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 )
+
+func TestAdviceHasTwoForms(t *testing.T) {
+	advice := Advice{Connector: ": set a.b", Pipeline: ": add a route"}
+	err := fmt.Errorf("table t: %w", WithAdvice(io.EOF, advice))
+	if err.Error() != "table t: EOF: set a.b" || PipelineText(err) != "table t: EOF: add a route" {
+		t.Errorf("got %q and %q", err, PipelineText(err))
+	}
+	p := InvalidBecause("c.d", "1", err).Redact(strings.NewReplacer("EOF", "*").Replace)
+	if got := p.PipelineMessage("c"); got != "Invalid value 1 for c: table t: *: add a route" {
+		t.Errorf("a pipeline's user reads %q", got)
+	}
+	if p.Message != "Invalid value 1 for configuration c.d: table t: *: set a.b" {
+		t.Errorf("a connector's user reads %q", p.Message)
+	}
+	// A task's error can pass ForPipeline twice.
+	once := ForPipeline(WithAdvice(io.EOF, Advice{Pipeline: ": add a route"}))
+	if got := ForPipeline(fmt.Errorf("t: %w", once)).Error(); got != "t: EOF: add a route" {
+		t.Errorf("got %q", got)
+	}
+}
 
 func TestPipelineTextPassesWrappers(t *testing.T) {
 	refusal := AsError([]Problem{Invalid("a.b", "1", "too small"), Missing("c.d")})

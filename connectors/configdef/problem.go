@@ -18,6 +18,8 @@ type Problem struct {
 	Cause string `json:",omitempty"`
 	// Suggestion is a declared key that resembles an unknown one. It may be empty.
 	Suggestion string `json:",omitempty"`
+	// InPipeline, if set, replaces Cause for the user of a pipeline. Without a Kind, it replaces Message.
+	InPipeline string `json:",omitempty"`
 }
 
 // ProblemKind is one of the standard forms of a Problem.
@@ -38,6 +40,15 @@ const (
 // Invalid returns the problem of a key's value. shown is the value without its secrets.
 func Invalid(key, shown, cause string) Problem {
 	return Problem{Kind: InvalidValue, Value: shown, Cause: cause}.WithKey(key)
+}
+
+// InvalidBecause is Invalid with an error as the cause. It keeps the error's text for pipelines.
+func InvalidBecause(key, shown string, cause error) Problem {
+	p := Invalid(key, shown, cause.Error())
+	if text := PipelineText(cause); text != p.Cause {
+		p.InPipeline = text
+	}
+	return p
 }
 
 // Unusable is like Invalid, but its message does not quote the value.
@@ -70,7 +81,7 @@ func (p Problem) WithKey(key string) Problem {
 
 // Redact returns the problem after hide has removed the secrets from each text that can quote one.
 func (p Problem) Redact(hide func(string) string) Problem {
-	p.Value, p.Message, p.Cause = hide(p.Value), hide(p.Message), hide(p.Cause)
+	p.Value, p.Message, p.Cause, p.InPipeline = hide(p.Value), hide(p.Message), hide(p.Cause), hide(p.InPipeline)
 	return p
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -151,7 +152,7 @@ func (t *planner) planTarget(ctx context.Context, table connectors.SurveyedTable
 		if err != nil {
 			code, _ := connectors.CodeOf(err)
 			plan.Findings = append(plan.Findings, connectors.Finding{
-				Code: cmp.Or(code, connectors.CodeTableNotWritable), Table: source, Message: err.Error(),
+				Code: cmp.Or(code, connectors.CodeTableNotWritable), Table: source, Message: configdef.PipelineText(err),
 			})
 		}
 	}

@@ -77,7 +77,7 @@ func (p *Progress) setFindings(log *slog.Logger, check string, findings []connec
 		known[f] = true
 	}
 	for i, f := range findings {
-		f.Message, f.Fix = p.hide(f.Message), p.hide(f.Fix)
+		f.Message, f.Fix, f.PipelineFix = p.hide(f.Message), p.hide(f.Fix), p.hide(f.PipelineFix)
 		hidden[i] = f
 		if !known[f] {
 			log.Warn("the connector has found a problem", "problem", f.Message, "fix", p.fix(f), "code", f.Code)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -38,7 +39,8 @@ func PlanTargets(
 		} else if err != nil {
 			p.Findings = append(p.Findings, connectors.Finding{
 				Code: cmp.Or(code, connectors.CodeTableNotWritable), Table: name, Fix: "remove the cause",
-				Message: fmt.Sprintf("The sink cannot write table %s: %v", name, err), Action: connectors.ActionExclude,
+				Message: fmt.Sprintf("The sink cannot write table %s: %s", name, configdef.PipelineText(err)),
+				Action:  connectors.ActionExclude,
 			})
 		}
 		if other, taken := owners[p.Name]; taken && !f.Merge {

@@ -207,6 +207,7 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 // add adds findings to the plan. part names a source, target or step, or a key of the file.
 func (p *planRun) add(severity, part string, findings ...connectors.Finding) {
 	for _, f := range findings {
+		f.Fix, f.PipelineFix = cmp.Or(f.PipelineFix, f.Fix), ""
 		if f.Action == connectors.ActionExclude { // no command can change a pipeline that is only planned
 			f.Fix, f.Action = strings.TrimPrefix(f.Fix+", or add the table to exclude", ", or "), ""
 		}
@@ -222,7 +223,7 @@ func (p *planRun) add(severity, part string, findings ...connectors.Finding) {
 func (p *planRun) addFrom(m stored.Member, severity string, findings []connectors.Finding) {
 	for _, f := range findings {
 		redactor := config.NewRedactor(m.Config)
-		f.Message, f.Fix = redactor.Text(f.Message), redactor.Text(f.Fix)
+		f.Message, f.Fix, f.PipelineFix = redactor.Text(f.Message), redactor.Text(f.Fix), redactor.Text(f.PipelineFix)
 		p.add(severity, m.Part, f)
 	}
 }

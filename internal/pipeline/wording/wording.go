@@ -177,12 +177,12 @@ func (w Wording) DescribeRefusal(problem configdef.Problem) api.PipelineProblem 
 	case configdef.UnknownKey:
 		out.Message = problem.PipelineMessage(name) + v.suggest(problem.Suggestion)
 	case configdef.InvalidValue, configdef.UnusableValue:
-		out.Message = problem.Cause
+		out.Message = problem.PipelineDetail()
 		out = w.RewriteProblem(out)
-		problem.Cause = out.Message
+		problem.InPipeline = out.Message
 		out.Message = t.describeInvalid(problem, name)
 	default:
-		out.Message = problem.Message
+		out.Message = problem.PipelineDetail()
 		out = w.RewriteProblem(out)
 	}
 	return out
@@ -193,9 +193,9 @@ func (w Wording) DescribeRefusal(problem configdef.Problem) api.PipelineProblem 
 func (t term) describeInvalid(problem configdef.Problem, name string) string {
 	switch {
 	case t.Kind == termInternal, t.Kind == TermURL:
-		return problem.Cause
+		return problem.PipelineDetail()
 	case t.Kind == termField && !strings.HasSuffix(problem.Key, definition.KeyFunction):
-		return t.field + ": " + problem.Cause
+		return t.field + ": " + problem.PipelineDetail()
 	}
 	return problem.PipelineMessage(name)
 }

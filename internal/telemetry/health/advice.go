@@ -26,6 +26,9 @@ func (a Advisor) Fix(f connectors.Finding) string {
 			shell.Command("millrace pipeline confirm", a.Pipeline, f.Table) + "; otherwise keep the rows with " +
 			shell.Command("millrace pipeline keep", a.Pipeline, f.Table)
 	}
+	if a.Pipeline != "" {
+		f.Fix = cmp.Or(f.PipelineFix, f.Fix)
+	}
 	command, joint := "", "; then "
 	switch f.Action {
 	case connectors.ActionReload:

@@ -27,3 +27,12 @@ func TestCommandsOfActions(t *testing.T) {
 		}
 	}
 }
+
+func TestPipelineGetsItsOwnFix(t *testing.T) {
+	f := connectors.Finding{Fix: "set a.b", PipelineFix: "add a route"}
+	for pipeline, want := range map[string]string{"": f.Fix, "shop": f.PipelineFix} {
+		if got := (Advisor{Connector: "c", Pipeline: pipeline}).Fix(f); got != want {
+			t.Errorf("pipeline %q: got %q, want %q", pipeline, got, want)
+		}
+	}
+}

@@ -29,7 +29,8 @@ type Message struct {
 }
 
 // Scan returns the texts with a space in directories of the repository. It skips tests, log lines and
-// the help of keys. It knows only the constants of these directories.
+// the help of keys. Of a text with a second form for pipelines, it returns only that form. It knows only
+// the constants of these directories.
 func Scan(root string, dirs ...string) (found []Message, err error) {
 	set, names := token.NewFileSet(), map[string]declaration{}
 	var files []*file
@@ -88,12 +89,23 @@ func (f *file) declareNames() {
 	})
 }
 
+// pipelineForms has the fields of advice, findings and problems, with those that replace them in a pipeline.
+var pipelineForms = map[string]string{"Connector": "Pipeline", "Fix": "PipelineFix", "Message": "InPipeline"}
+
 func (f *file) messages(set *token.FileSet) (found []Message) {
 	outer, outerEnd := "", token.NoPos
+	replaced := map[*ast.KeyValueExpr]bool{}
 	ast.Inspect(f.syntax, func(n ast.Node) bool {
 		switch n := n.(type) {
+		case *ast.CompositeLit:
+			for plain, inPipeline := range pipelineForms {
+				if fieldOf(n, inPipeline) != nil {
+					replaced[fieldOf(n, plain)] = true
+				}
+			}
+			return true
 		case *ast.KeyValueExpr:
-			return !hasName(n.Key, "Doc", "Help", "Example", "Names")
+			return !replaced[n] && !hasName(n.Key, "Doc", "Help", "Example", "Names")
 		case *ast.CallExpr:
 			if method, ok := n.Fun.(*ast.SelectorExpr); ok && hasName(method.Sel, "Debug", "Info", "Warn") {
 				return false
@@ -111,6 +123,16 @@ func (f *file) messages(set *token.FileSet) (found []Message) {
 		return true
 	})
 	return found
+}
+
+// fieldOf returns a field of a struct's literal, or nil.
+func fieldOf(literal *ast.CompositeLit, name string) *ast.KeyValueExpr {
+	for _, element := range literal.Elts {
+		if field, ok := element.(*ast.KeyValueExpr); ok && hasName(field.Key, name) {
+			return field
+		}
+	}
+	return nil
 }
 
 func hasName(e ast.Expr, names ...string) bool {
@@ -141,10 +163,8 @@ func (f *file) evaluate(e ast.Expr) string {
 			return f.evaluate(e.X)
 		}
 	case *ast.CompositeLit:
-		for _, element := range e.Elts {
-			if field, ok := element.(*ast.KeyValueExpr); ok && hasName(field.Key, "Name") {
-				return f.evaluate(field.Value)
-			}
+		if name := fieldOf(e, "Name"); name != nil {
+			return f.evaluate(name.Value)
 		}
 	case *ast.CallExpr:
 		for i, arg := range e.Args {
