@@ -174,7 +174,11 @@ func (c *client) post(ctx context.Context, params url.Values, body []byte) (*htt
 			err = ue.Err // the URL holds the statement
 		}
 		if strings.Contains(err.Error(), "HTTP response to HTTPS client") {
-			return nil, fmt.Errorf("the server at %s does not use TLS on this port: set %s=false, or use its TLS port, usually 8443", c.url, keySSL)
+			err = fmt.Errorf("the server at %s does not use TLS on this port", c.url)
+			return nil, configdef.WithAdvice(err, configdef.Advice{
+				Connector: ": set " + keySSL + "=false, or use its TLS port, usually 8443",
+				Pipeline:  ": use clickhouse+http:// in the URL, or use its TLS port, usually 8443",
+			})
 		}
 		return nil, connectors.Retriable(fmt.Errorf("the server at %s does not answer: %w", c.url, err))
 	}
@@ -229,12 +233,19 @@ func (c *client) failure(resp *http.Response, body []byte) error {
 		if resp.StatusCode >= 500 || resp.StatusCode == http.StatusTooManyRequests {
 			return connectors.Retriable(err)
 		}
-		return fmt.Errorf("%w: is this ClickHouse's HTTP port (8123, or 8443 with %s=true)?", err, keySSL)
+		return configdef.WithAdvice(err, configdef.Advice{
+			Connector: ": is this ClickHouse's HTTP port (8123, or 8443 with " + keySSL + "=true)?",
+			Pipeline:  ": is this ClickHouse's HTTP port (8123, or 8443 with clickhouse+https://)?",
+		})
 	}
 	se := &serverError{code, text}
 	switch code {
 	case 192, 193, 194, 516:
-		return fmt.Errorf("the server refuses the login of user %q: check %s and %s: %w", c.user, keyUser, keyPassword, se)
+		err := configdef.WithAdvice(fmt.Errorf("the server refuses the login of user %q", c.user), configdef.Advice{
+			Connector: ": check " + keyUser + " and " + keyPassword,
+			Pipeline:  ": check the URL's user and password",
+		})
+		return fmt.Errorf("%w: %w", err, se)
 	case 81:
 		return fmt.Errorf("database %q does not exist: create it, or change %s: %w", c.settings.Get("database"),
 			keyDatabase, se)

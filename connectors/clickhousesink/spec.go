@@ -222,5 +222,5 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	case hasCode(err, 81):
 		key, shown = keyDatabase, v.String(keyDatabase)
 	}
-	return []configdef.Problem{configdef.Invalid(key, shown, err.Error())}
+	return []configdef.Problem{configdef.InvalidBecause(key, shown, err)}
 }

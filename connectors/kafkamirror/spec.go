@@ -221,7 +221,7 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 			shown = "[hidden]"
 		}
 	}
-	return []configdef.Problem{configdef.Invalid(key, shown, err.Error())}
+	return []configdef.Problem{configdef.InvalidBecause(key, shown, err)}
 }
 
 // explain says what an error means, and whether it may pass.

@@ -250,7 +250,7 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	if v.Secret(key) {
 		shown = "[hidden]"
 	}
-	return []configdef.Problem{configdef.Invalid(key, shown, err.Error())}
+	return []configdef.Problem{configdef.InvalidBecause(key, shown, err)}
 }
 
 func channels() []string {

@@ -37,7 +37,7 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	if loginRefused(err) {
 		key, shown = keyUser, s.user
 	}
-	return []configdef.Problem{configdef.Invalid(key, shown, err.Error())}
+	return []configdef.Problem{configdef.InvalidBecause(key, shown, err)}
 }
 
 func checkOffset(config map[string]string, o connectors.Offset) error {

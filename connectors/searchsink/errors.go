@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -33,7 +34,10 @@ func errorOf(w *write, status int, c *cause) error {
 	case passes(status, c.Type):
 		return connectors.Retriable(err)
 	case strings.Contains(reason, "data stream"):
-		err = fmt.Errorf("%w: the sink does not support data streams: set %s to the name of an index", err, keyIndex)
+		err = configdef.WithAdvice(fmt.Errorf("%w: the sink does not support data streams", err), configdef.Advice{
+			Connector: ": set " + keyIndex + " to the name of an index",
+			Pipeline:  ": add a route to an index",
+		})
 	case status == http.StatusForbidden, status == http.StatusUnauthorized:
 	case c.Type == "strict_dynamic_mapping_exception":
 		if !w.declared { // otherwise all rows of the table have the field

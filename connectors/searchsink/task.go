@@ -209,7 +209,10 @@ func (t *task) take(ctx context.Context, r *record.Record, version int64, at int
 func (t *task) indexName(src *record.Table, topic string) (string, error) {
 	name := strings.ToLower(t.names.Name(src, topic))
 	if err := checkIndex(name); err != nil {
-		return name, tables.Errorf(name, "index %q: %w; set %s, or add a route for the table", name, err, keyIndex)
+		return name, tables.Errorf(name, "index %q: %w", name, configdef.WithAdvice(err, configdef.Advice{
+			Connector: "; set " + keyIndex + ", or add a route for the table",
+			Pipeline:  "; add a route for the table",
+		}))
 	}
 	return name, nil
 }

@@ -244,5 +244,5 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 			return nil
 		}
 	}
-	return []configdef.Problem{configdef.Invalid(URL, shown, err.Error())}
+	return []configdef.Problem{configdef.InvalidBecause(URL, shown, err)}
 }

@@ -1,10 +1,12 @@
 package sqlsink
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
@@ -51,8 +53,11 @@ func (t *tableNamer) adaptTable(name string, src *record.Table, dialect string) 
 	if f.Shard != "" {
 		at := columnAt(src, f.Shard)
 		if at < 0 || src.HasKey() && !slices.Contains(src.Key, at) {
-			return nil, tables.Errorf(name, "the key of table %s.%s lacks column %s: set the same %s in the source",
-				src.Database, src.Name, f.Shard, tables.ShardColumn)
+			err := fmt.Errorf("the key of table %s.%s lacks column %s", src.Database, src.Name, f.Shard)
+			return nil, tables.OfTable(name, configdef.WithAdvice(err, configdef.Advice{
+				Connector: ": set the same " + tables.ShardColumn + " in the source",
+				Pipeline:  ": set shard_column",
+			}))
 		}
 		if len(src.Key) == 1 {
 			out.Key = nil

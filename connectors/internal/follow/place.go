@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 )
 
@@ -93,9 +94,13 @@ func (e placer) checkForeign(ctx context.Context) error {
 	if foreign, err := e.f.target.IsForeign(ctx, e.table); !foreign || err != nil {
 		return err
 	}
-	return connectors.WithCode(fmt.Errorf("table %s already has rows that Millrace has not written, which the first load "+
-		"would delete: rename or empty it, choose another name with a route, or set %s=true (in a pipeline, on_existing: "+
-		"replace)", e.table, tables.ReplaceEnabled), connectors.CodeTargetHasRows, "")
+	err := fmt.Errorf("table %s already has rows that Millrace has not written, which the first load would delete: "+
+		"rename or empty it, choose another name with a route", e.table)
+	err = configdef.WithAdvice(err, configdef.Advice{
+		Connector: ", or set " + tables.ReplaceEnabled + "=true",
+		Pipeline:  ", or set on_existing: replace",
+	})
+	return connectors.WithCode(err, connectors.CodeTargetHasRows, "")
 }
 
 // checkConflict keeps two tables of a stream apart. Targets with notes have tables.Owners for that.
@@ -105,9 +110,14 @@ func (e placer) checkConflict(context.Context) error {
 	}
 	for _, o := range e.f.holders(e.table, e.s) {
 		if !successor(e).succeeds(o) {
-			return connectors.WithCode(fmt.Errorf("%s and %s (connector %s) would both be written to %s: give each its own "+
-				"name with a route or with ${database}. If they are shards of one table, set %s and %s=true",
-				o.Name, e.Name, e.Connector, e.table, tables.ShardColumn, tables.Merge), connectors.CodeNameConflict, "")
+			err := fmt.Errorf("%s and %s (connector %s) would both be written to %s: give each its own name with a route",
+				o.Name, e.Name, e.Connector, e.table)
+			err = configdef.WithAdvice(err, configdef.Advice{
+				Connector: " or with ${database}. If they are shards of one table, set " + tables.ShardColumn + " and " +
+					tables.Merge + "=true",
+				Pipeline: ". If they are shards of one table, set shard_column",
+			})
+			return connectors.WithCode(err, connectors.CodeNameConflict, "")
 		}
 	}
 	return nil

@@ -33,23 +33,11 @@ func NewWording(spec api.PipelineSpec, m stored.Member, isTable func(string) boo
 // rephrasings has pairs of a connector's advice and a pipeline's, where another name for the key would
 // not make the advice right.
 var rephrasings = []string{
-	"table.replace.enabled=true (in a pipeline, on_existing: replace)", "on_existing: replace",
-	"shard.column and table.merge.enabled=true", "shard_column",
-	"with a route or with ${database}", "with a route",
-	"in a transform (ReplaceField for columns, table.name.format for tables)",
-	"with a mapping for a column and a route for a table",
-	"set index.name.format, or add a route", "add a route",
-	"set index.name.format to the name of an index", "add a route to an index",
-	"set table.name.format so that", "add routes so that",
 	"capture them with separate connectors, each with its own topic.prefix", "copy them with separate pipelines",
-	"the same shard.column in the source", "shard_column",
 	", or set consumer.override.group.id", "",
 	"set consumer.override.group.id", "give the pipeline another name",
 	"Must configure one of transform.mapping, function.name, function.command or function.address",
 	"A step needs one of mapping, function, join and sum",
-	"set ssl=false, or", "use clickhouse+http:// in the URL, or",
-	"8443 with ssl=true", "8443 with clickhouse+https://",
-	`": check username and password`, `": check the URL's user and password`,
 	"stop the connector and reset its offsets", "run millrace pipeline reload",
 	"read a new snapshot with a new connector", "load all tables again with millrace pipeline reload",
 	"needs a transform connector with ", "needs ",

@@ -18,6 +18,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/clienttls"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/internal/takeover"
@@ -56,14 +57,19 @@ func (dialect) CheckColumns(src *record.Table) error {
 
 // checkMySQLName refuses what MySQL would write as a question mark, so that the column or table is never found again.
 func checkMySQLName(name string) error {
-	if strings.HasSuffix(name, " ") {
-		return fmt.Errorf("the name %q ends with a space, which MySQL does not allow: rename it at the source, or in a "+
-			"transform (ReplaceField for columns, %s for tables)", name, sqldb.KeyTableFormat)
+	var fault string
+	switch {
+	case strings.HasSuffix(name, " "):
+		fault = "ends with a space, which MySQL does not allow"
+	case strings.ContainsFunc(name, func(c rune) bool { return c > 0xFFFF }):
+		fault = "has a character outside the Basic Multilingual Plane, which MySQL does not allow in names"
+	default:
+		return nil
 	}
-	if strings.ContainsFunc(name, func(c rune) bool { return c > 0xFFFF }) {
-		return fmt.Errorf("the name %q has a character outside the Basic Multilingual Plane, which MySQL does not allow in names: rename it at the source, or in a transform (ReplaceField for columns, %s for tables)", name, sqldb.KeyTableFormat)
-	}
-	return nil
+	return configdef.WithAdvice(fmt.Errorf("the name %q %s: rename it at the source", name, fault), configdef.Advice{
+		Connector: ", or in a transform (ReplaceField for columns, " + sqldb.KeyTableFormat + " for tables)",
+		Pipeline:  ", or with a mapping for a column and a route for a table",
+	})
 }
 
 func (dialect) AtOnce(batch int) int { return batch }

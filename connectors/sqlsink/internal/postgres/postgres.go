@@ -18,6 +18,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/postgres"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/internal/takeover"
@@ -60,7 +61,10 @@ func (dialect) CheckTable(name string) error {
 		return fmt.Errorf("the table name for %q is empty: the record has no table, or %s removes the whole name", name, sqldb.KeyTableFormat)
 	}
 	if err := cmp.Or(checkName(schema), checkName(table)); err != nil {
-		return fmt.Errorf("%w: set %s so that names are shorter", err, sqldb.KeyTableFormat)
+		return configdef.WithAdvice(err, configdef.Advice{
+			Connector: ": set " + sqldb.KeyTableFormat + " so that names are shorter",
+			Pipeline:  ": add routes so that names are shorter",
+		})
 	}
 	return nil
 }
