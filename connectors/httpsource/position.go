@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/webclient"
 )
 
@@ -51,7 +52,12 @@ func decodePosition(stored map[string]any, mode string) (*position, error) {
 		return nil, fmt.Errorf("the stored offset does not have this connector's form: %w", err)
 	}
 	if p.Mode != mode {
-		return nil, fmt.Errorf("the stored offset belongs to %s=%s, but the config has %s. Set the old mode again, or stop the connector and reset its offsets to read everything again", Mode, p.Mode, mode)
+		err := fmt.Errorf("the stored offset belongs to %s=%s, but the config has %s. Set the old mode again",
+			Mode, p.Mode, mode)
+		return nil, configdef.WithAdvice(err, configdef.Advice{
+			Connector: ", or stop the connector and reset its offsets to read everything again",
+			Pipeline:  ", or run millrace pipeline reload to read everything again",
+		})
 	}
 	if p.Seen < 0 {
 		return nil, errors.New(`the stored offset has a negative number of items in "seen"`)

@@ -109,14 +109,17 @@ type lostError struct {
 	restored bool
 }
 
-func (e *lostError) Error() string {
+func (e *lostError) Error() string        { return e.describe() + cdc.LeftoversByHand.Connector }
+func (e *lostError) PipelineText() string { return e.describe() + cdc.LeftoversByHand.Pipeline }
+
+func (e *lostError) describe() string {
 	if e.restored {
 		return fmt.Sprintf("the server lacks changes that the connector has delivered, as after a restore from a backup: "+
-			"%v. Set snapshot.mode=when_needed to read all documents again. %s", e.err, cdc.LeftoversByHand)
+			"%v. Set snapshot.mode=when_needed to read all documents again", e.err)
 	}
 	return fmt.Sprintf("the server's oplog no longer reaches back to the stored offset: %v. Set "+
 		"snapshot.mode=when_needed to read all documents again. To prevent this, make the oplog larger "+
-		"(replSetResizeOplog) or keep it longer (minRetentionHours). %s", e.err, cdc.LeftoversByHand)
+		"(replSetResizeOplog) or keep it longer (minRetentionHours)", e.err)
 }
 
 func (e *lostError) Unwrap() error {

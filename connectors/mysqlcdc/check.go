@@ -110,9 +110,10 @@ func (k *checker) run(ctx context.Context, c *conn) (*checkResult, error) {
 	}
 	for _, shared := range k.set.sharedTopics(visible) {
 		out.findings = append(out.findings, connectors.Finding{
-			Code:    connectors.CodeNameConflict,
-			Message: "Tables share a topic, because their names differ only in characters that Kafka forbids: " + shared,
-			Fix:     "capture them with separate connectors, each with its own topic.prefix, or rename the tables",
+			Code:        connectors.CodeNameConflict,
+			Message:     "Tables share a topic, because their names differ only in characters that Kafka forbids: " + shared,
+			Fix:         "capture them with separate connectors, each with its own topic.prefix, or rename the tables",
+			PipelineFix: "copy them with separate pipelines, or rename the tables",
 		})
 	}
 	return out, nil

@@ -199,8 +199,9 @@ func (s *settings) grant() string {
 // purgedError says that the log from the stored position on is gone.
 type purgedError struct{ err error }
 
-func (p *purgedError) Error() string { return p.err.Error() + ". " + cdc.Leftovers }
-func (p *purgedError) Unwrap() error { return cdc.PositionLost(p.err) }
+func (p *purgedError) Error() string        { return p.err.Error() + cdc.Leftovers.Connector }
+func (p *purgedError) PipelineText() string { return p.err.Error() + cdc.Leftovers.Pipeline }
+func (p *purgedError) Unwrap() error        { return cdc.PositionLost(p.err) }
 
 func (c *conn) close() {
 	if c != nil {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/go-mysql-org/go-mysql/replication"
 
-	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -93,8 +93,8 @@ func (s *stream) rollBack(ctx context.Context, e *replication.BinlogEvent, q *st
 
 func (s *stream) errRolledBack(why string) error {
 	err := fmt.Errorf("the transaction at %s has rolled back changes that are in the binlog, because it also used a "+
-		"temporary or non-transactional table. The connector cannot undo them: %s. %s", s.txnStart, why, cdc.Leftovers)
-	return connectors.WithCode(err, connectors.CodePositionLost, connectors.ActionReset)
+		"temporary or non-transactional table. The connector cannot undo them: %s", s.txnStart, why)
+	return cdc.PositionLost(configdef.WithAdvice(err, cdc.Leftovers))
 }
 
 // inverse returns the row event that undoes this one. The event must have full row images.

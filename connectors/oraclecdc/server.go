@@ -387,7 +387,8 @@ type logfile struct {
 // lostError: the log does not go back to where it is needed.
 type lostError struct{ text string }
 
-func (e *lostError) Error() string { return e.text + ". " + cdc.LeftoversByHand }
+func (e *lostError) Error() string        { return e.text + cdc.LeftoversByHand.Connector }
+func (e *lostError) PipelineText() string { return e.text + cdc.LeftoversByHand.Pipeline }
 
 // needsSnapshot marks an error after which the connector cannot continue at its position.
 func needsSnapshot(err error) error {

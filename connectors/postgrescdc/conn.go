@@ -197,8 +197,9 @@ func (s *settings) sslRefusal(err error) error {
 // slotLostError says that the log to go on from is gone.
 type slotLostError struct{ err error }
 
-func (e *slotLostError) Error() string { return e.err.Error() + ". " + cdc.Leftovers }
-func (e *slotLostError) Unwrap() error { return cdc.PositionLost(e.err) }
+func (e *slotLostError) Error() string        { return e.err.Error() + cdc.Leftovers.Connector }
+func (e *slotLostError) PipelineText() string { return e.err.Error() + cdc.Leftovers.Pipeline }
+func (e *slotLostError) Unwrap() error        { return cdc.PositionLost(e.err) }
 
 // lostWay says what may be missing behind a place, and the way out.
 func (s *settings) lostWay(p *position) string {

@@ -334,10 +334,13 @@ func oneOf(v configdef.Values) []configdef.Problem {
 	}
 	switch {
 	case len(set) == 0:
-		set = []string{Mapping, Name, Command, Address}
-		return clash(set, given, "Must configure one of transform.mapping, function.name, function.command or function.address")
+		return clash([]string{Mapping, Name, Command, Address}, given, configdef.Problem{
+			Message:    "Must configure one of transform.mapping, function.name, function.command or function.address",
+			InPipeline: "A step needs one of mapping, function, join and sum",
+		})
 	case len(set) > 1:
-		return clash(set, given, strings.Join(set, " and ")+" are mutually exclusive options, but all of them are set.")
+		message := strings.Join(set, " and ") + " are mutually exclusive options, but all of them are set."
+		return clash(set, given, configdef.Problem{Message: message})
 	}
 	if _, err := Split(given[Command]); err != nil {
 		return []configdef.Problem{configdef.Invalid(Command, given[Command], err.Error())}
@@ -345,9 +348,11 @@ func oneOf(v configdef.Values) []configdef.Problem {
 	return nil
 }
 
-func clash(keys []string, given map[string]string, msg string) (out []configdef.Problem) {
+// clash returns the same problem for each of some keys.
+func clash(keys []string, given map[string]string, p configdef.Problem) (out []configdef.Problem) {
 	for _, k := range keys {
-		out = append(out, configdef.Problem{Key: k, Value: given[k], Message: msg})
+		p.Key, p.Value = k, given[k]
+		out = append(out, p)
 	}
 	return out
 }

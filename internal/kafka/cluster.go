@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // Several Millrace clusters can share one Kafka, and their connectors can have the same names. So each stored offset
@@ -94,7 +96,10 @@ func (c *Cluster) checkConnector(ctx context.Context, topic, connector, mark str
 	if foreign, err := c.foreign(ctx, mark); !foreign || strings.HasPrefix(connector, sharedNotes) {
 		return err
 	}
-	return foreignError(mark, "connector "+connector+" in topic "+topic, "give each cluster its own offsets-topic")
+	return foreignError(mark, "connector "+connector+" in topic "+topic, configdef.Advice{
+		Connector: ". Give the connector another name, or give each cluster its own offsets-topic",
+		Pipeline:  ". Give the pipeline another name, or give each cluster its own offsets-topic",
+	})
 }
 
 // checkGroup returns ErrForeign if another cluster has committed an offset of a group.
@@ -102,13 +107,17 @@ func (c *Cluster) checkGroup(ctx context.Context, group, mark string) error {
 	if foreign, err := c.foreign(ctx, mark); !foreign {
 		return err
 	}
-	return foreignError(mark, "consumer group "+group, "set consumer.override.group.id")
+	return foreignError(mark, "consumer group "+group, configdef.Advice{
+		Connector: ". Give the connector another name, or set consumer.override.group.id",
+		Pipeline:  ". Give the pipeline another name",
+	})
 }
 
-func foreignError(mark, what, fix string) error {
-	return fmt.Errorf("%w of %s: cluster %s has stored them, and two clusters would overwrite each other's progress. "+
-		"Give the connector another name, or %s. If this cluster replaces the other one, stop the other one, "+
-		"and start all nodes with --replaces-clusters %[3]s", ErrForeign, what, mark, fix)
+func foreignError(mark, what string, advice configdef.Advice) error {
+	err := fmt.Errorf("%w of %s: cluster %s has stored them, and two clusters would overwrite each other's progress",
+		ErrForeign, what, mark)
+	return fmt.Errorf("%w. If this cluster replaces the other one, stop the other one, and start all nodes with "+
+		"--replaces-clusters %s", configdef.WithAdvice(err, advice), mark)
 }
 
 // markOf returns the id of the cluster that wrote a record of the offsets topic, or "".

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	spec "github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/function/keyed"
@@ -46,7 +47,10 @@ type changeCaller struct {
 
 func newChangeCaller(ctx context.Context, o *Options, options *transformv1.ChangeOptions) (*changeCaller, error) {
 	if access, inTask := keyed.From(ctx); options.State && inTask && !access.Enabled {
-		return nil, fmt.Errorf("%w: it keeps state, so it needs a transform connector with %s=true", errRefused, spec.State)
+		return nil, configdef.WithAdvice(fmt.Errorf("%w: it keeps state", errRefused), configdef.Advice{
+			Connector: ", so it needs a transform connector with " + spec.State + "=true",
+			Pipeline:  ", so it needs " + spec.State + "=true",
+		})
 	}
 	codec, err := change.NewCodec(o.Converters)
 	if err != nil {

@@ -33,20 +33,7 @@ func NewWording(spec api.PipelineSpec, m stored.Member, isTable func(string) boo
 // rephrasings has pairs of a connector's advice and a pipeline's, where another name for the key would
 // not make the advice right.
 var rephrasings = []string{
-	"capture them with separate connectors, each with its own topic.prefix", "copy them with separate pipelines",
 	", or set consumer.override.group.id", "",
-	"set consumer.override.group.id", "give the pipeline another name",
-	"Must configure one of transform.mapping, function.name, function.command or function.address",
-	"A step needs one of mapping, function, join and sum",
-	"stop the connector and reset its offsets", "run millrace pipeline reload",
-	"read a new snapshot with a new connector", "load all tables again with millrace pipeline reload",
-	"needs a transform connector with ", "needs ",
-	// A pipeline's repair deletes these rows.
-	" After a new snapshot outside a pipeline, the sinks' tables can still contain rows that the source has deleted " +
-		"in the meantime. To delete these rows, run millrace verify table --source CONNECTOR --sink SINK --repair when " +
-		"the snapshot is complete", "",
-	" A new snapshot does not delete documents from the targets that the source has deleted in the meantime: empty " +
-		"the targets before the snapshot", "",
 }
 
 var (

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/tableevent"
@@ -108,7 +109,10 @@ func (in *input) checkShape(t *record.Table) error {
 	case len(key) == 0:
 		return fmt.Errorf("table %s has no primary key, which joins and sums need", t.Name)
 	case old != nil && !slices.Equal(key, in.key):
-		return fmt.Errorf("the primary key of table %s has changed: read a new snapshot with a new connector", t.Name)
+		return configdef.WithAdvice(fmt.Errorf("the primary key of table %s has changed", t.Name), configdef.Advice{
+			Connector: ": read a new snapshot with a new connector",
+			Pipeline:  ": load all tables again with millrace pipeline reload",
+		})
 	}
 	for _, name := range in.needs {
 		if columnOf(t, name) == nil {
