@@ -166,7 +166,7 @@ func (s *settings) explain(doing string, err error) error {
 	}
 	switch my.Code {
 	case 1045:
-		return fmt.Errorf("%s: the server refuses user %q or its password (database.user, database.password)%s: %w", doing, s.user, s.sslHint(), err)
+		return fmt.Errorf("%s: the server refuses user %q or its password (database.user and database.password)%s: %w", doing, s.user, s.sslHint(), err)
 	case 1227, 1142, 1044:
 		return fmt.Errorf("%s: user %q lacks a privilege: %w; run %s", doing, s.user, err, s.grant())
 	case 1236, sameReplicaMariaDB:

@@ -30,30 +30,42 @@ func NewWording(spec api.PipelineSpec, m stored.Member, isTable func(string) boo
 	return Wording{sync.OnceValue(func() *Vocabulary { return NewVocabulary(spec, m) }), isTable}
 }
 
-// rephrasings has pairs of a connector's advice and a pipeline's, where another name for the key would
-// not make the advice right.
-var rephrasings = []string{
-	", or set consumer.override.group.id", "",
-}
+// groupAdvice ends an error in worker/sink/offsets.go. A pipeline's file cannot set that key.
+const groupAdvice = ", or set consumer.override.group.id"
 
-var (
-	rephraser = strings.NewReplacer(rephrasings...)
-	// polisher corrects the phrases that result from replaced keys.
-	polisher = strings.NewReplacer(
-		"the URL's user and the URL's password", "the URL's user and password",
-		"the URL's user, the URL's password", "the URL's user and password",
-	)
-)
+// conjunctions join the keys of a list.
+var conjunctions = []string{", ", " and ", " or "}
 
 // Rewrite returns a text with the file's names for the member's keys.
 func (w Wording) Rewrite(text string) string {
-	text = namePipeline(rephraser.Replace(text))
-	for _, m := range slices.Backward(findMentions(text)) {
-		if t := w.vocabulary().LookUp(m.Key); t.replaces(m.Key) && !w.isTable(m.Key) {
-			text = text[:m.Start] + t.describe(m.Value) + text[m.End:]
+	text = namePipeline(strings.ReplaceAll(text, groupAdvice, ""))
+	var out strings.Builder
+	var previous term
+	end := 0
+	for _, m := range findMentions(text) {
+		t := w.vocabulary().LookUp(m.Key)
+		if !t.replaces(m.Key) || w.isTable(m.Key) {
+			continue
 		}
+		between, name := text[end:m.Start], t.describe(m.Value)
+		if t.owner() == previous.owner() && slices.Contains(conjunctions, between) {
+			name = strings.TrimPrefix(name, t.owner()) // as in "the URL's user and password"
+		}
+		out.WriteString(between + name)
+		previous, end = t, m.End
 	}
-	return polisher.Replace(text)
+	return out.String() + text[end:]
+}
+
+// owner returns the start of a term's description that a list of such terms needs only once.
+func (t term) owner() string {
+	switch {
+	case t.Kind == TermURL && t.Detail != "":
+		return "the URL's "
+	case isTopLevel(t.field):
+		return "the pipeline's key "
+	}
+	return ""
 }
 
 // replaces reports whether the file has another name for a key.
@@ -75,13 +87,13 @@ func (t term) describe(value string) string {
 	case t.Kind == TermURL && t.Detail == "":
 		return strings.TrimSpace("the URL " + value)
 	case t.Kind == TermURL:
-		return strings.TrimSpace("the URL's " + t.Detail + " " + value)
+		return strings.TrimSpace(t.owner() + t.Detail + " " + value)
 	case t.Kind == termSwitch && value == "true":
 		return name + ": " + t.Detail
 	case t.Kind == termField && value != "" && !isTopLevel(t.field):
 		return name + ": " + value
 	case isTopLevel(t.field):
-		return "the pipeline's key " + t.field
+		return t.owner() + t.field
 	}
 	return t.field
 }

@@ -186,11 +186,7 @@ func TestMessagesUseKeysOfFile(t *testing.T) {
 			rewritten[fmt.Sprintf("%q\n", text)] = true
 		}
 	}
-	parts := slices.Clone(outsidePipelines)
-	for pair := range slices.Chunk(rephrasings, 2) {
-		parts = append(parts, pair[0])
-	}
-	for _, part := range parts {
+	for _, part := range append([]string{groupAdvice}, outsidePipelines...) {
 		if !slices.ContainsFunc(found, func(m messages.Message) bool { return strings.Contains(m.File+m.Text, part) }) {
 			t.Errorf("no message has %q any more", part)
 		}
