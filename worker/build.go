@@ -545,7 +545,7 @@ func plan(ctx context.Context, raw map[string]string) ([]map[string]string, erro
 	case len(out) > limit && c.values.Bool(config.TasksMaxEnforce):
 		return nil, tooMany(len(out), limit)
 	case len(out) == 0:
-		return nil, errors.New("the connector has no work: it returned no task config")
+		return nil, errors.New("the plugin has no work: it returned no task config")
 	}
 	return out, nil
 }

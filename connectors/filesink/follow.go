@@ -80,7 +80,7 @@ func (t *task) retireShard(ctx context.Context, e *connectors.TableEvent, r reco
 	}
 	var place shardPlace
 	if err := json.Unmarshal(notes[shardNote+e.Origin], &place); err != nil {
-		return fmt.Errorf("cannot read the connector's note %s: %w", shardNote+e.Origin, err)
+		return fmt.Errorf("cannot read the sink's note %s: %w", shardNote+e.Origin, err)
 	}
 	r.Origin, r.Topic = r.From(), place.Topic
 	return t.mark(ctx, e, r, &record.ChangeEvent{Table: &record.Table{

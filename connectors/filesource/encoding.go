@@ -39,7 +39,7 @@ func codePage(name string) (encoding.Encoding, error) {
 		return nil, fmt.Errorf("unknown encoding %q; use utf-8, utf-16le, utf-16be, windows-1252, gb18030 or another one of the WHATWG encoding standard", name)
 	}
 	if plain, err := page.NewDecoder().Bytes([]byte("~{\x1b$B,,")); err != nil || string(plain) != "~{\x1b$B,," {
-		return nil, fmt.Errorf("the connector cannot read files in %s: convert them to UTF-8", name)
+		return nil, fmt.Errorf("the source cannot read files in %s: convert them to UTF-8", name)
 	}
 	return page, nil
 }

@@ -63,7 +63,7 @@ func decodePosition(stored map[string]any) (position, error) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&p); err != nil {
-		return p, fmt.Errorf("the stored offset does not have this connector's form: %w", err)
+		return p, fmt.Errorf("the stored offset does not have this source's form: %w", err)
 	}
 	if p.At < 0 {
 		return p, errors.New("the stored offset has a negative position")

@@ -49,7 +49,7 @@ func decodePosition(stored map[string]any, mode string) (*position, error) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&p); err != nil {
-		return nil, fmt.Errorf("the stored offset does not have this connector's form: %w", err)
+		return nil, fmt.Errorf("the stored offset does not have this source's form: %w", err)
 	}
 	if p.Mode != mode {
 		err := fmt.Errorf("the stored offset belongs to %s=%s, but the config has %s. Set the old mode again",

@@ -105,7 +105,7 @@ func (s *source) checkLoop(ctx context.Context) error {
 	to, err := s.tc.Cluster.ID(ctx)
 	s.same = err == nil && from == to && from != ""
 	if s.same && simple(s.v.String(Policy)) == simple(identityPolicy) {
-		return fmt.Errorf("%s points to this same cluster; with %s, the connector would copy each record into its own topic without end", Brokers, simple(identityPolicy))
+		return fmt.Errorf("%s points to this same cluster; with %s, the source would copy each record into its own topic without end", Brokers, simple(identityPolicy))
 	}
 	return err
 }
@@ -289,14 +289,14 @@ func (s *source) resume(tp kafka.TopicPartition, next, lowest, end int64) (int64
 	var what string
 	switch {
 	case next < lowest:
-		what = fmt.Sprintf("the source cluster deleted records %[2]d to %[3]d of %[1]v before the connector had copied them: raise retention.ms there", tp, next, lowest-1)
+		what = fmt.Sprintf("the source cluster deleted records %[2]d to %[3]d of %[1]v before Millrace had copied them: raise retention.ms there", tp, next, lowest-1)
 	case next > end:
-		what = fmt.Sprintf("%v ends at offset %d, but the connector has already copied %d records: the topic was created again, or has lost its newest records", tp, end, next)
+		what = fmt.Sprintf("%v ends at offset %d, but Millrace has already copied %d records: the topic was created again, or has lost its newest records", tp, end, next)
 	default:
 		return next, nil
 	}
 	if s.v.String(queue.Gap) == queue.GapFail {
-		return 0, fmt.Errorf("%s; with %s=%s the connector continues with the existing records", what, queue.Gap, queue.GapContinue)
+		return 0, fmt.Errorf("%s; with %s=%s the source continues with the existing records", what, queue.Gap, queue.GapContinue)
 	}
 	s.log.Warn("records are missing in the source cluster; the connector continues", "topic", tp.Topic, "partition", tp.Partition, "err", what)
 	return lowest, nil
@@ -370,7 +370,7 @@ func (s *source) next(ctx context.Context) (*connectors.Batch, error) {
 			}
 			// A retry would skip the records that have taken the offsets of lost ones.
 			if errors.Is(err, kafka.ErrLost) && s.v.String(queue.Gap) == queue.GapFail {
-				return nil, fmt.Errorf("in the source cluster, %w; set the connector's offsets back to before the loss", err)
+				return nil, fmt.Errorf("in the source cluster, %w; set the source's offsets back to before the loss", err)
 			}
 			return nil, endOf(ctx, explain(err))
 		}

@@ -39,7 +39,7 @@ func (s *settings) checkExcept(
 			Code:  connectors.CodeTableNotCaptured,
 			Table: id.String(),
 			Message: id.String() + " is a time series collection. " +
-				"MongoDB reports no changes of it, so the connector leaves it out",
+				"MongoDB reports no changes of it, so Millrace leaves it out",
 			Fix: "add it to collection.exclude.list, or write its data to an ordinary collection",
 		})
 	}
@@ -92,8 +92,8 @@ func (s *stream) watch(ctx context.Context) error {
 		case ctx.Err() == nil && !connectors.IsRetriable(err):
 			s.setFindings("capture", connectors.Finding{
 				Code:    connectors.CodeCheckFailed,
-				Message: "The connector cannot check whether it sees all documents: " + err.Error(),
-				Fix:     "remove the cause; the connector keeps trying",
+				Message: "Millrace cannot check whether it sees all documents: " + err.Error(),
+				Fix:     "remove the cause; Millrace keeps trying",
 			})
 		}
 		// With very many collections, the checks use at most a tenth of the time.

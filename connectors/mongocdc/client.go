@@ -114,7 +114,7 @@ func (e *lostError) PipelineText() string { return e.describe() + cdc.LeftoversB
 
 func (e *lostError) describe() string {
 	if e.restored {
-		return fmt.Sprintf("the server lacks changes that the connector has delivered, as after a restore from a backup: "+
+		return fmt.Sprintf("the server lacks changes that Millrace has delivered, as after a restore from a backup: "+
 			"%v. Set snapshot.mode=when_needed to read all documents again", e.err)
 	}
 	return fmt.Sprintf("the server's oplog no longer reaches back to the stored offset: %v. Set "+
@@ -142,7 +142,7 @@ func explain(err error) error {
 	case hasCode(err, codeUnauthorized):
 		return fmt.Errorf("the user lacks a role: grant it readAnyDatabase on admin (with capture.scope, read on capture.target is enough), and for capture.mode=oplog also read on local: %w", err)
 	case hasCode(err, codeTooLarge, codeUnknownStage): // the stage is splitStage
-		return fmt.Errorf("a change is larger than the server can send (16 MB including its images): upgrade to MongoDB 7, or set capture.mode=change_streams, which leaves out the whole document, until the connector has read this change: %w", err)
+		return fmt.Errorf("a change is larger than the server can send (16 MB including its images): upgrade to MongoDB 7, or set capture.mode=change_streams, which leaves out the whole document, until Millrace has read this change: %w", err)
 	case hasCode(err, codeNotReplicaSet):
 		return fmt.Errorf("the server is not a replica set and has no change streams: start it with --replSet and run rs.initiate(): %w", err)
 	case errors.As(err, &selection), errors.As(err, &again) && again.Retryable(), mongo.IsNetworkError(err), mongo.IsTimeout(err), errors.Is(err, context.DeadlineExceeded):

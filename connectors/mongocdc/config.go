@@ -192,10 +192,10 @@ func ignoredKeys() []configdef.Key {
 	return cdc.Ignored(map[string]string{
 		"mongodb.poll.interval.ms":       "the driver follows changes of the replica set",
 		"mongodb.heartbeat.frequency.ms": "heartbeatFrequencyMS in the connection string sets this interval",
-		"poll.interval.ms":               "the connector forwards changes at once",
-		"max.queue.size":                 "the connector limits its queue by bytes",
+		"poll.interval.ms":               "Millrace forwards changes at once",
+		"max.queue.size":                 "Millrace limits its queue by bytes",
 		"snapshot.fetch.size":            keyChunkDocs + " sets the size of reads",
-		"cursor.oversize.handling.mode":  "the connector always reads large changes in fragments",
+		"cursor.oversize.handling.mode":  "Millrace always reads large changes in fragments",
 		"signal.enabled.channels":        "signals come from the REST API",
 	})
 }
@@ -227,7 +227,7 @@ func checkTogether(v configdef.Values) []configdef.Problem {
 	if v.OK(keyAnyHost) && v.Bool(keyAnyHost) {
 		out = append(out, configdef.Problem{
 			Key: keyAnyHost, Value: "true",
-			Message: "The connector cannot skip only the check of the host name. Use a certificate with the server's name, " +
+			Message: "Millrace cannot skip only the check of the host name. Use a certificate with the server's name, " +
 				"or put tlsInsecure=true in the connection string to skip all checks.",
 		})
 	}

@@ -134,7 +134,7 @@ func decodePosition(m map[string]any) (*position, error) {
 		p.oplog = true
 	case "change_streams":
 	default:
-		return nil, fmt.Errorf("stored offset: %s is %v, but must be oplog or change_streams. The connector cannot use Debezium's offsets: delete the offset and start with a snapshot", offMode, m[offMode])
+		return nil, fmt.Errorf("stored offset: %s is %v, but must be oplog or change_streams. Millrace cannot use Debezium's offsets: delete the offset and start with a snapshot", offMode, m[offMode])
 	}
 	if text, ok := m[offToken].(string); ok {
 		if err := bson.UnmarshalExtJSON([]byte(text), true, &p.token); err != nil {

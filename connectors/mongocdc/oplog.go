@@ -157,7 +157,7 @@ func (e *entry) update(c *change, lookup bool) error {
 		if lookup {
 			return nil // the document says it
 		}
-		return errForm(e, "the connector does not support its update format %s (%v); set %s=updateLookup", el.Key(), err, keyFull)
+		return errForm(e, "the source does not support its update format %s (%v); set %s=updateLookup", el.Key(), err, keyFull)
 	}
 	if u.set, err = bson.Marshal(set); err != nil {
 		return errForm(e, "%v", err)
@@ -349,7 +349,7 @@ func (f *oplogFeed) open(ctx context.Context) error {
 	case placeOf(e.TS) != f.at.ts:
 		return f.lost(ctx, fmt.Sprintf("the oplog has no entry %s; the next entry is %s", f.at.ts, placeOf(e.TS)))
 	case f.at.hash != 0 && e.H != 0 && e.H != f.at.hash:
-		return f.lost(ctx, fmt.Sprintf("the oplog's entry %s is not the one that the connector read: the server has rolled it back", f.at.ts))
+		return f.lost(ctx, fmt.Sprintf("the oplog's entry %s is not the one that Millrace read: the server has rolled it back", f.at.ts))
 	}
 	if f.at.done > 0 { // in the middle of it
 		t, err := f.begin(ctx, &e)

@@ -281,7 +281,7 @@ func (t *source) begin(ctx context.Context, tc connectors.SourceContext, s *sett
 		if !s.events { // otherwise the reloads remove the extra documents
 			tc.SetFindings("offset", connectors.Finding{
 				Code: connectors.CodeStaleRows, Action: connectors.ActionReload,
-				Message: "The server's log lacks the stored offset, so the connector reads all documents again (" +
+				Message: "The server's log lacks the stored offset, so Millrace reads all documents again (" +
 					lost.err.Error() + "). Copies may keep documents that the source no longer has",
 				Fix: "empty the copies, and restart the task to clear this message",
 			})

@@ -43,7 +43,7 @@ const (
 )
 
 // errFull: what the broker wants acknowledged comes again on the next connection, in its order.
-var errFull = connectors.Retriable(fmt.Errorf("messages arrive faster than the connector can write them: more than %d MB are waiting", roomBytes>>20))
+var errFull = connectors.Retriable(fmt.Errorf("messages arrive faster than Millrace can write them: more than %d MB are waiting", roomBytes>>20))
 
 type source struct {
 	v      configdef.Values

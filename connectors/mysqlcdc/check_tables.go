@@ -91,13 +91,13 @@ func (s *settings) accessFinding(id tableID, a access) connectors.Finding {
 	f := connectors.Finding{
 		Code: connectors.CodeMissingPrivilege, Action: connectors.ActionExclude,
 		Table: id.String(),
-		Message: fmt.Sprintf("User %q lacks the SELECT privilege on table %s, so the connector cannot read its rows",
+		Message: fmt.Sprintf("User %q lacks the SELECT privilege on table %s, so Millrace cannot read its rows",
 			s.user, id),
 		Fix: fmt.Sprintf("run GRANT SELECT ON %s TO %s", id.quoted(), quoteText(s.user)),
 	}
 	if a == accessColumns {
 		f.Message = fmt.Sprintf("User %q has the SELECT privilege on only some columns of table %s. "+
-			"The server hides the other columns, which the connector needs to read the binlog", s.user, id)
+			"The server hides the other columns, which Millrace needs to read the binlog", s.user, id)
 	}
 	return f
 }
@@ -284,7 +284,7 @@ func (s *settings) checkDatabases(ctx context.Context, c *conn, visible []tableI
 			out = append(out, connectors.Finding{
 				Code: connectors.CodeMissingPrivilege,
 				Message: fmt.Sprintf("User %q lacks the SELECT privilege on database %s as a whole. "+
-					"The server hides tables without a grant, so the connector cannot read their rows", s.user, db),
+					"The server hides tables without a grant, so Millrace cannot read their rows", s.user, db),
 				Fix: fmt.Sprintf("run GRANT SELECT ON %s.* TO %s, or name each table in %s",
 					quoteName(db), quoteText(s.user), keyTableInclude),
 			})

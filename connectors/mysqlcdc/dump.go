@@ -76,7 +76,7 @@ func (s *settings) startDump(
 	case gtids == nil:
 		if at.pos > 1<<32-1 {
 			c.close()
-			return nil, cdc.PositionLost(fmt.Errorf("the connector cannot continue at binlog position %s, because the "+
+			return nil, cdc.PositionLost(fmt.Errorf("the source cannot continue at binlog position %s, because the "+
 				"replication protocol cannot start beyond 4 GiB; turn on GTIDs", at))
 		}
 		command = dumpAt(at.file, uint32(max(at.pos, 4)), flags, o.id)

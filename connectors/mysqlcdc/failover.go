@@ -47,12 +47,12 @@ func (s *settings) checkHasAll(ctx context.Context, c *conn, info *serverInfo, g
 		lost = still == missing && !applying && v["read_only"] == "OFF"
 	}
 	if lost {
-		return &purgedError{fmt.Errorf("the server has lost transactions %s, which the connector has delivered, as in "+
-			"a failover; with %s=when_needed, the connector makes a new snapshot by itself", missing, keySnapshotMode)}
+		return &purgedError{fmt.Errorf("the server has lost transactions %s, which Millrace has delivered, as in "+
+			"a failover; with %s=when_needed, the source makes a new snapshot by itself", missing, keySnapshotMode)}
 	}
 	return connectors.Retriable(cdc.PositionLost(fmt.Errorf("the server lacks transactions %s, which the stored "+
 		"offset contains. If it is a replica that lags behind, wait. If it was promoted and has applied its relay log, "+
-		"run STOP REPLICA. If it was reset or replaced, the connector needs a new snapshot", missing)))
+		"run STOP REPLICA. If it was reset or replaced, the source needs a new snapshot", missing)))
 }
 
 // isApplying reports whether the server may be applying a missing transaction. A large one shows no

@@ -67,7 +67,7 @@ func (s *stream) ownCount() {
 
 func (s *stream) begin(e *replication.BinlogEvent) error {
 	if s.inTxn && s.delivered {
-		return fmt.Errorf("a transaction starts at %s inside another one whose rows the connector has delivered", s.read)
+		return fmt.Errorf("a transaction starts at %s inside another one whose rows Millrace has delivered", s.read)
 	}
 	s.inTxn, s.explicit, s.xa, s.delivered = true, false, false, false
 	s.event, s.row, s.seen, s.txnGTID, s.addGTID, s.phase = 0, 0, 0, "", nil, alterWhole
@@ -181,7 +181,7 @@ func (s *stream) event1(ctx context.Context, e *replication.BinlogEvent, inner b
 		if ev.CreateTimestamp != 0 && s.inTxn {
 			if s.delivered {
 				return fmt.Errorf(
-					"the server stopped at %s in the middle of a transaction whose rows the connector has delivered",
+					"the server stopped at %s in the middle of a transaction whose rows Millrace has delivered",
 					s.read,
 				)
 			}

@@ -82,7 +82,7 @@ func TestXA(t *testing.T) {
 		until(t, reading, func(s step) bool { return strings.Contains(fmt.Sprint(s.events), "early") })
 		for {
 			if _, err := poll(t, silent, 20*time.Second); err != nil {
-				if !strings.Contains(err.Error(), "was prepared before the connector started") {
+				if !strings.Contains(err.Error(), "was prepared before Millrace started") {
 					t.Error(err)
 				}
 				break

@@ -177,7 +177,7 @@ func (h *history) written(st *statement) ([]tableID, error) {
 		case *ast.DeleteStmt:
 			n.TableRefs.Accept(&out)
 		default:
-			return nil, fmt.Errorf("the connector does not support the statement %T", n)
+			return nil, fmt.Errorf("the source does not support the statement %T", n)
 		}
 	}
 	ids := make([]tableID, len(out))

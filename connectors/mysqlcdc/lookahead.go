@@ -302,7 +302,7 @@ func (s *stream) begins(ctx context.Context, tc connectors.SourceContext, c *con
 				break
 			}
 			return nil, connectors.Retriable(
-				fmt.Errorf("cannot start to read the binlog: for %s, statements have repeatedly altered captured tables, last at %s: %q; the connector tries again", calmWithin, last.at, last.sql),
+				fmt.Errorf("cannot start to read the binlog: for %s, statements have repeatedly altered captured tables, last at %s: %q; Millrace tries again", calmWithin, last.at, last.sql),
 			)
 		}
 		if p, err = s.set.start(ctx, c, s.server); err != nil {
@@ -371,7 +371,7 @@ func (s *stream) settle(ctx context.Context, id tableID) (*catalogTable, error) 
 			return nil, errReadLater
 		}
 		if s.set.TableEvents && s.set.ReadsNew() && !s.set.ReadsPart(id.String()) {
-			s.snap.Replace(id, "has changes whose columns the connector does not know")
+			s.snap.Replace(id, "has changes whose columns Millrace does not know")
 			return nil, errReadLater
 		}
 		if s.snap.Postpone(id) {
@@ -380,9 +380,9 @@ func (s *stream) settle(ctx context.Context, id tableID) (*catalogTable, error) 
 		}
 		return nil, &unknownShapeError{
 			cdc.PositionLost(fmt.Errorf(
-				"the binlog event of table %s after %s has no column names, and %q has altered the table at %s, so the "+
-					"connector does not know its earlier columns. To prevent this in future, run SET GLOBAL "+
-					"binlog_row_metadata='FULL' on the server. With %s=when_needed, the connector makes a new snapshot by itself",
+				"the binlog event of table %s after %s has no column names, and %q has altered the table at %s, so Millrace "+
+					"does not know its earlier columns. To prevent this in future, run SET GLOBAL "+
+					"binlog_row_metadata='FULL' on the server. With %s=when_needed, the source makes a new snapshot by itself",
 				id,
 				s.read, a.sql, a.at, keySnapshotMode,
 			)),
@@ -396,7 +396,7 @@ func (s *stream) settle(ctx context.Context, id tableID) (*catalogTable, error) 
 
 // errReadLater says that the changes of a table are left out up to the next statement on it: they are in the rows that
 // a snapshot reads.
-var errReadLater = errors.New("the connector reads the table's rows later")
+var errReadLater = errors.New("the source reads the table's rows later")
 
 // unknownShapeError says that rows can't be read, for nobody knows the columns that their table had.
 type unknownShapeError struct{ err error }

@@ -203,7 +203,7 @@ func (tr *tableTracker) reportWorkingCopies() {
 		found = append(found, connectors.Finding{
 			Code: connectors.CodeHelperTable, Action: connectors.ActionReload,
 			Table:   id.String(),
-			Message: fmt.Sprintf("The connector leaves out table %s as the working copy of an online schema change", id),
+			Message: fmt.Sprintf("Millrace leaves out table %s as the working copy of an online schema change", id),
 			Fix:     "to capture it from now on, check that it is an ordinary table",
 		})
 	}

@@ -91,7 +91,7 @@ func (tr *tableTracker) noteUnparsed(q *statement) {
 		case q.verb == "ALTER" || q.verb == "RENAME":
 			tr.listed[id] = true
 			tr.watch.touch(id, true)
-			tr.reread(id, "was changed by a statement that the connector cannot parse")
+			tr.reread(id, "was changed by a statement that Millrace cannot parse")
 		case q.ddlType == "CREATE" && id == q.tables[0].stored(tr.server.lowerNames):
 			tr.noteCreated(id, q.replaces)
 			tr.watch.touch(id, true)
@@ -244,7 +244,7 @@ func (tr *tableTracker) readAppeared(id tableID) {
 	if tr.set.TableEvents && (tr.schema.isToolTable(id) || !tr.isInUse(id) && isNamedByTool(id, tr.hasOriginal)) {
 		tr.setWorkingCopy(id, true)
 	} else if tr.set.SnapshotMode != "no_data" {
-		tr.reread(id, "was hidden from the connector")
+		tr.reread(id, "was hidden from Millrace")
 	}
 }
 

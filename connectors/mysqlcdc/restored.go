@@ -41,16 +41,16 @@ func (s *settings) checkNotRestored(ctx context.Context, c *conn, info *serverIn
 	}
 	restored := func(format string, args ...any) error {
 		return &purgedError{fmt.Errorf("the server's history has changed, as after a restore from a snapshot: %s. It may "+
-			"lack changes that the connector has delivered; with %s=when_needed, the connector makes a new snapshot by itself",
+			"lack changes that Millrace has delivered; with %s=when_needed, the source makes a new snapshot by itself",
 			fmt.Sprintf(format, args...), keySnapshotMode)}
 	}
 	if newest := logs[len(logs)-1][0]; fileNumber(newest) < fileNumber(p.at.file) {
-		return restored("its newest binlog is %s, but the connector has read up to %s", newest, p.at)
+		return restored("its newest binlog is %s, but Millrace has read up to %s", newest, p.at)
 	}
 	for _, log := range logs {
 		name, size := log[0], atoi(log[1])
 		if name == p.at.file && size < p.at.pos {
-			return restored("its binlog %s ends at %d, but the connector has read up to %d", name, size, p.at.pos)
+			return restored("its binlog %s ends at %d, but Millrace has read up to %d", name, size, p.at.pos)
 		}
 		if name != p.file.name {
 			continue
@@ -60,7 +60,7 @@ func (s *settings) checkNotRestored(ctx context.Context, c *conn, info *serverIn
 			return err
 		}
 		if created != p.file.created {
-			return restored("its binlog %s is not the file that the connector has read", name)
+			return restored("its binlog %s is not the file that Millrace has read", name)
 		}
 	}
 	return nil
@@ -70,7 +70,7 @@ func (s *settings) checkNotRestored(ctx context.Context, c *conn, info *serverIn
 const logWatchEvery = 30 * time.Second
 
 // errLogRewound ends a connection to a log that has begun again. The next connection finds the cause.
-var errLogRewound = connectors.Retriable(errors.New("the server's binlog no longer has the connector's position"))
+var errLogRewound = connectors.Retriable(errors.New("the server's binlog no longer has the stored position"))
 
 // checkLogEnd ends the stream's connection if the log ends before its position. After RESET MASTER,
 // MariaDB continues to send heartbeats for the deleted file. Any goroutine but the stream's may call it.

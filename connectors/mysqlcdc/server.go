@@ -221,7 +221,7 @@ func (s *settings) available(ctx context.Context, c *conn, info *serverInfo, p *
 			return err
 		}
 		if row[0] != "" {
-			return &purgedError{fmt.Errorf("the server has purged transactions %s, which the connector has not read; with "+
+			return &purgedError{fmt.Errorf("the server has purged transactions %s, which Millrace has not read; with "+
 				"%s=when_needed, it makes a new snapshot by itself", row[0], keySnapshotMode)}
 		}
 		return nil
@@ -239,7 +239,7 @@ func (s *settings) available(ctx context.Context, c *conn, info *serverInfo, p *
 			return nil
 		}
 	}
-	return &purgedError{fmt.Errorf("the server no longer has binlog %s, where the connector must continue; with "+
+	return &purgedError{fmt.Errorf("the server no longer has binlog %s, where the source must continue; with "+
 		"%s=when_needed, it makes a new snapshot by itself", p.at.file, keySnapshotMode)}
 }
 
@@ -266,7 +266,7 @@ func (s *settings) reachesBack(ctx context.Context, c *conn, p *position) error 
 	}
 	for domain, g := range begin.(*mysql.MariadbGTIDSet).Sets {
 		if h := have.Sets[domain]; h == nil || h.SequenceNumber < g.SequenceNumber {
-			return &purgedError{fmt.Errorf("the server's oldest binlog %s starts at GTID %s, but the connector has only "+
+			return &purgedError{fmt.Errorf("the server's oldest binlog %s starts at GTID %s, but Millrace has only "+
 				"read up to %s; with %s=when_needed, it makes a new snapshot by itself", oldest[0], row[0], p.gtids,
 				keySnapshotMode)}
 		}

@@ -443,9 +443,8 @@ func (s *schema) fit(sh *shape, m *replication.TableMapEvent) (*shape, error) {
 				at = cat.index(name)
 			}
 			if at < 0 || !fits(&cat.columns[at], typ, meta, 0) {
-				return nil, cdc.PositionLost(fmt.Errorf("column %s of table %s has MariaDB's old format of times, which the "+
-					"connector cannot "+
-					"read because the column has changed since", name, id))
+				return nil, cdc.PositionLost(fmt.Errorf("column %s of table %s has MariaDB's old format of times, which "+
+					"Millrace cannot read because the column has changed since", name, id))
 			}
 			columns[i] = cat.columns[at]
 		case full:
@@ -526,7 +525,7 @@ func (c *catalogTable) skipped(shaping *cdc.Shaping) bool {
 
 // errVersioned refuses tables whose history is logged like rows of theirs.
 func errVersioned(names string) error {
-	return fmt.Errorf("the connector does not support tables WITH SYSTEM VERSIONING, because the binlog mixes their old and current rows: exclude %s with %s", names, cdc.KeyTableExclude)
+	return fmt.Errorf("the source does not support tables WITH SYSTEM VERSIONING, because the binlog mixes their old and current rows: exclude %s with %s", names, cdc.KeyTableExclude)
 }
 
 // build makes the captured table and the codecs. wire is nil for a shape that only the snapshot uses.

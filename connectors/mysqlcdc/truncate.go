@@ -41,7 +41,7 @@ func (d *droppedTables) take(id tableID) bool {
 func (tr *tableTracker) emptyCopies(id tableID, cause string) {
 	switch {
 	case tr.set.SkipTruncate:
-		tr.snap.Replace(id, cause+", and the connector sends no truncation without "+cdc.KeySkipped+"=none")
+		tr.snap.Replace(id, cause+", and Millrace sends no truncation without "+cdc.KeySkipped+"=none")
 	case tr.sharesTopic(id): // a truncation would also remove the rows of the other tables
 		tr.snap.Leftovers(id, cause)
 	default:

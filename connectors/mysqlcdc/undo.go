@@ -93,7 +93,7 @@ func (s *stream) rollBack(ctx context.Context, e *replication.BinlogEvent, q *st
 
 func (s *stream) errRolledBack(why string) error {
 	err := fmt.Errorf("the transaction at %s has rolled back changes that are in the binlog, because it also used a "+
-		"temporary or non-transactional table. The connector cannot undo them: %s", s.txnStart, why)
+		"temporary or non-transactional table. Millrace cannot undo them: %s", s.txnStart, why)
 	return cdc.PositionLost(configdef.WithAdvice(err, cdc.Leftovers))
 }
 

@@ -129,8 +129,8 @@ func (w *watcher) check(ctx context.Context) *checkResult {
 	case ctx.Err() == nil && !connectors.IsRetriable(err):
 		w.stream.setFindings("checks", connectors.Finding{
 			Code:    connectors.CodeCheckFailed,
-			Message: "The connector cannot check whether it sees all changes: " + err.Error(),
-			Fix:     "remove the cause; the connector keeps trying",
+			Message: "Millrace cannot check whether it sees all changes: " + err.Error(),
+			Fix:     "remove the cause; Millrace keeps trying",
 		})
 	}
 	return result

@@ -39,7 +39,7 @@ func (s *stream) decided(ctx context.Context, q *statement) error {
 			s.log.Warn("an XA transaction was prepared before the connector started to read the log, and has now committed; the connector reads all tables again", "xid", q.xid)
 			for id := range s.schema.tables {
 				if s.set.filter.table(id) && !slices.Contains(s.schema.workingCopies, id) {
-					s.tracker.reread(id, "may have changes of an XA transaction that the connector has not read")
+					s.tracker.reread(id, "may have changes of an XA transaction that Millrace has not read")
 				}
 			}
 		case !known:

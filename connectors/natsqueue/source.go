@@ -86,7 +86,7 @@ func find(ctx context.Context, c *nats.Conn, name string) (jetstream.Stream, *je
 	}
 	info := s.CachedInfo()
 	if info.Config.Retention == jetstream.InterestPolicy {
-		return nil, nil, &queue.KeyError{Key: Stream, Err: fmt.Errorf("stream %s deletes messages that its current consumers have read (retention interest), so the connector would lose messages while its task does not run. Create a second stream with the retention limits and this stream as its source, and read the second stream", name)}
+		return nil, nil, &queue.KeyError{Key: Stream, Err: fmt.Errorf("stream %s deletes messages that its current consumers have read (retention interest), so the source would lose messages while its task does not run. Create a second stream with the retention limits and this stream as its source, and read the second stream", name)}
 	}
 	return s, info, nil
 }
@@ -199,14 +199,14 @@ func (s *source) complete(info *jetstream.StreamInfo, made string) error {
 	case !s.queue && made != "" && made != s.made:
 		what = fmt.Sprintf("stream %s was created again at %s, but the stored offset belongs to the earlier stream", info.Config.Name, s.made)
 	case info.State.LastSeq+1 < s.next:
-		what = fmt.Sprintf("stream %s ends at %d, but the connector has read up to %d: the stream was created again", info.Config.Name, info.State.LastSeq, s.next-1)
+		what = fmt.Sprintf("stream %s ends at %d, but Millrace has read up to %d: the stream was created again", info.Config.Name, info.State.LastSeq, s.next-1)
 	case !s.queue && s.v.String(Subject) == "" && info.State.FirstSeq > s.next:
-		what = fmt.Sprintf("the server deleted messages %d to %d of stream %s before the connector had read them: raise the stream's limits", s.next, info.State.FirstSeq-1, info.Config.Name)
+		what = fmt.Sprintf("the server deleted messages %d to %d of stream %s before Millrace had read them: raise the stream's limits", s.next, info.State.FirstSeq-1, info.Config.Name)
 	default:
 		return nil
 	}
 	if s.v.String(queue.Gap) == queue.GapFail {
-		return fmt.Errorf("%s; with %s=%s the connector continues with the existing messages", what, queue.Gap, queue.GapContinue)
+		return fmt.Errorf("%s; with %s=%s the source continues with the existing messages", what, queue.Gap, queue.GapContinue)
 	}
 	s.log.Warn("messages of a stream are missing; the connector continues", "stream", info.Config.Name, "err", what)
 	s.next = max(info.State.FirstSeq, 1)
@@ -319,7 +319,7 @@ func (s *source) take(ctx context.Context, b *connectors.Batch, m jetstream.Msg)
 		return err
 	}
 	if s.delivered++; meta.Sequence.Consumer != s.delivered { // I2: the stream is asked again from the last that came
-		return connectors.Retriable(fmt.Errorf("the connector received delivery %d instead of %d: some messages were lost on the way", meta.Sequence.Consumer, s.delivered))
+		return connectors.Retriable(fmt.Errorf("the source received delivery %d instead of %d: some messages were lost on the way", meta.Sequence.Consumer, s.delivered))
 	}
 	at := meta.Sequence.Stream
 	if at < s.next { // its record is durable, and the acknowledgement was lost

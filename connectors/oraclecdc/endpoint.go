@@ -26,7 +26,7 @@ func init() {
 
 func warnOfNoTests(*connectors.Address, map[string]string) ([]connectors.Finding, error) {
 	return []connectors.Finding{{
-		Code: connectors.CodeCheckFailed, Message: "The connector was never tested on a real Oracle database.",
+		Code: connectors.CodeCheckFailed, Message: "This source was never tested on a real Oracle database.",
 		Fix: "Compare the copies with the source before you rely on them.",
 	}}, nil
 }

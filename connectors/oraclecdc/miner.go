@@ -221,7 +221,7 @@ func (m *miner) take(ctx context.Context, r *redo) error {
 		// columns are right in it.
 		if r.status != 0 && !r.rollback && len(t.left) == 0 {
 			return needsSnapshot(fmt.Errorf("%s: LogMiner cannot show the change as a statement (%s), because the table "+
-				"was altered later, or was created while the connector read the log", where(), r.info))
+				"was altered later, or was created while Millrace read the log", where(), r.info))
 		}
 		e := &entry{scn: r.scn, code: r.code, table: t.id(), rowid: r.rowid, rollback: r.rollback, sql: r.sql}
 		return m.buf.add(r.slot, r.seq, e)

@@ -78,7 +78,7 @@ func decodePosition(m map[string]any) (*position, error) {
 		p.rows, errs[2] = strconv.ParseInt(text("rows"), 10, 64)
 	}
 	if err := errors.Join(errs[:]...); err != nil {
-		return nil, fmt.Errorf("the stored offset does not have this connector's form: scn and commit_scn must be numbers in text form: %w", err)
+		return nil, fmt.Errorf("the stored offset does not have this source's form: scn and commit_scn must be numbers in text form: %w", err)
 	}
 	switch done := text("transactions"); done {
 	case "":

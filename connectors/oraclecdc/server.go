@@ -82,7 +82,7 @@ func (o *oracle) open(ctx context.Context) (err error) {
 	case least == "NO":
 		return errors.New("the log lacks data that LogMiner needs: run ALTER DATABASE ADD SUPPLEMENTAL LOG DATA")
 	case threads > 1:
-		return fmt.Errorf("the database has %d instances (RAC); the connector supports only a single instance", threads)
+		return fmt.Errorf("the database has %d instances (RAC); Millrace supports only a single instance", threads)
 	}
 	o.allLogged = all == "YES"
 	return nil
@@ -141,7 +141,7 @@ func (o *oracle) explain(err error) error {
 		return needsSnapshot(fmt.Errorf("the database no longer has the rows as of the snapshot's SCN: "+
 			"raise UNDO_RETENTION and enlarge the undo tablespace: %w", err))
 	case n == 1466:
-		return needsSnapshot(fmt.Errorf("the connector cannot read the rows as of the snapshot's SCN, because a table "+
+		return needsSnapshot(fmt.Errorf("the source cannot read the rows as of the snapshot's SCN, because a table "+
 			"was created, altered or indexed after it: run no DDL during the new snapshot: %w", err))
 	case n == 12505:
 		return fmt.Errorf("the listener does not know the SID %q (%s): %w", o.set.service, keyService, err)
@@ -405,9 +405,9 @@ func chain(list []logfile, from uint64) ([]string, error) {
 	slices.SortStableFunc(list, func(a, b logfile) int { return cmp.Compare(a.sequence, b.sequence) })
 	list = slices.CompactFunc(list, func(a, b logfile) bool { return a.sequence == b.sequence })
 	gone := func(what string) error {
-		return needsSnapshot(&lostError{fmt.Sprintf("the server no longer has the log from SCN %d on, where the connector "+
+		return needsSnapshot(&lostError{fmt.Sprintf("the server no longer has the log from SCN %d on, where the source "+
 			"must continue: %s. To avoid a new snapshot, restore the archived logs (RMAN: RESTORE ARCHIVELOG FROM SCN %[1]d) "+
-			"and register them. Keep archived logs longer than the longest transaction and the longest stop of the connector",
+			"and register them. Keep archived logs longer than the longest transaction and the longest stop of the source",
 			from, what)})
 	}
 	if len(list) == 0 {

@@ -100,7 +100,7 @@ var spec = func() *configdef.Spec {
 
 func noLOBs(text string) error {
 	if text == "true" {
-		return errors.New("the connector cannot capture columns of large objects")
+		return errors.New("the source cannot capture columns of large objects")
 	}
 	return nil
 }
@@ -115,8 +115,8 @@ func ignored() (out []configdef.Key) {
 			})
 		}
 	}
-	add("the connector uses no JDBC driver", "database.jdbc.")
-	add("the connector reads table definitions from the catalogue", "schema.history.internal.", "schema.history.internal",
+	add("Millrace uses no JDBC driver", "database.jdbc.")
+	add("Millrace reads table definitions from the catalogue", "schema.history.internal.", "schema.history.internal",
 		"include.schema.changes", "include.schema.comments")
 	add("LogMiner reads all new log at once", "log.mining.batch.size.min", "log.mining.batch.size.max",
 		"log.mining.batch.size.default", "log.mining.batch.size.increment", "log.mining.log.count.min",
@@ -125,9 +125,9 @@ func ignored() (out []configdef.Key) {
 	add("the interval between two reads is constant", "log.mining.sleep.time.min.ms", "log.mining.sleep.time.max.ms",
 		"log.mining.sleep.time.increment.ms")
 	add("the server filters by table", "log.mining.query.filter.mode")
-	add("the connector keeps transactions in memory and on disk", "log.mining.buffer.type",
+	add("Millrace keeps transactions in memory and on disk", "log.mining.buffer.type",
 		"log.mining.buffer.drop.on.stop")
-	add("the connector never writes to the server", "log.mining.flush.table.name", "log.mining.read.only",
+	add("Millrace never writes to the server", "log.mining.flush.table.name", "log.mining.read.only",
 		"log.mining.scn.gap.detection.gap.size.min", "log.mining.scn.gap.detection.time.interval.max.ms")
 	add("the snapshot takes no lock", "snapshot.locking.mode", "snapshot.database.errors.max.retries")
 	add("the snapshot reads one table after the other", "snapshot.max.threads")

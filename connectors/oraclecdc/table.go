@@ -75,7 +75,7 @@ func (s *settings) build(c *catalogTable) (*table, error) {
 		rc, ok := columnOf(col.name, col.typ, col.length, col.precision, col.scale)
 		if !ok {
 			if inKey {
-				return nil, fmt.Errorf("column %s of table %s is in its key and has type %s, which the connector cannot capture: leave the table out", col.name, t.id(), col.typ)
+				return nil, fmt.Errorf("column %s of table %s is in its key and has type %s, which Millrace cannot capture: leave the table out", col.name, t.id(), col.typ)
 			}
 			t.left = append(t.left, col.name+" "+col.typ)
 			continue
@@ -131,7 +131,7 @@ func (t *table) fill(row record.Row, list []assignment, b *cdc.Batch) error {
 		at, known := t.at[a.column]
 		if !known {
 			return needsSnapshot(fmt.Errorf("the log has a column %s that the table no longer has: LogMiner reads the log "+
-				"with the current catalogue, and the table has changed since. Let the connector catch up before an ALTER TABLE",
+				"with the current catalogue, and the table has changed since. Let the source catch up before an ALTER TABLE",
 				a.column))
 		}
 		if at < 0 {

@@ -65,10 +65,10 @@ func (s *settings) serverProblems(v *survey) (out cdc.Refusals) {
 	if slot.status == "unreserved" {
 		out.Add(connectors.CodeLogRetention, "", "",
 			"At the next checkpoint, the server may invalidate slot %s, because the slot needs too much log", s.slot).
-			Advise("check that the connector's records reach Kafka, or raise max_slot_wal_keep_size")
+			Advise("check that the source's records reach Kafka, or raise max_slot_wal_keep_size")
 	}
 	if s.failover && !s.copySlot && !slot.failover {
-		fix := "restart the connector's task, which changes the slot"
+		fix := "restart the source's task, which changes the slot"
 		if info.version < failoverSince {
 			fix = "upgrade to PostgreSQL 17, or copy the slot to standbys by other means and remove " + keySlotFailover
 		}

@@ -62,7 +62,7 @@ func (k *knownTables) compare(v *survey) []tableChange {
 			seen := k.Sightings[now.OID]
 			c.delivered = seen != nil && (seen.Renamed || seen.Name == c.id.String())
 			if !k.logged(now) {
-				c.lacks(false, "had rows before the connector captured it")
+				c.lacks(false, "had rows before Millrace captured it")
 			}
 		case c.old.OID != now.OID:
 			c.kind, c.unlocked = tableReplaced, true

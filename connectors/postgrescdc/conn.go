@@ -151,7 +151,7 @@ func (s *settings) explain(doing string, err error) error {
 	wrap := func(way string) error { return fmt.Errorf("%s: %s (SQLSTATE %s); %s", doing, pg.Message, pg.Code, way) }
 	switch {
 	case pg.Code == stateObjectInUse:
-		return connectors.Retriable(wrap(fmt.Sprintf("another connection uses slot %s. If another connector uses the slot, give each connector its own %s. If it is an earlier connection of this connector, wait until the server ends it (wal_sender_timeout)", s.slot, keySlot)))
+		return connectors.Retriable(wrap(fmt.Sprintf("another connection uses slot %s. If another connector uses the slot, give each connector its own %s. If it is an earlier connection of this source, wait until the server ends it (wal_sender_timeout)", s.slot, keySlot)))
 	case pg.Code == statePrerequisite && (strings.Contains(pg.Message, "can no longer get changes") || strings.Contains(pg.Message, "invalidated")):
 		return &slotLostError{wrap(s.lostWay(nil))}
 	case pg.Code == stateNotThere && strings.Contains(pg.Message, "publication") && pg.Routine != "PublicationDropTables":
@@ -162,7 +162,7 @@ func (s *settings) explain(doing string, err error) error {
 	case pg.Code == stateLimit && strings.Contains(pg.Message, "slots"):
 		return wrap("raise max_replication_slots on the server, or drop unused slots (SELECT * FROM pg_replication_slots WHERE NOT active)")
 	case pg.Code == statePrivilege && pg.Routine == "check_enable_rls": // whatever language the message is in
-		return fmt.Errorf("%s: %w; the log has all rows, so the connector must be able to read all rows: run ALTER ROLE %s BYPASSRLS, or make it a member of the role that owns the table (unless the table has FORCE ROW LEVEL SECURITY)", doing, err, quoteName(s.user))
+		return fmt.Errorf("%s: %w; the log has all rows, so Millrace must be able to read all rows: run ALTER ROLE %s BYPASSRLS, or make it a member of the role that owns the table (unless the table has FORCE ROW LEVEL SECURITY)", doing, err, quoteName(s.user))
 	case pg.Code == stateInternal && (strings.HasPrefix(pg.Message, "cache lookup failed") ||
 		strings.HasPrefix(pg.Message, "could not open relation")): // a catalog function has met a concurrent DROP
 		return connectors.Retriable(fmt.Errorf("%s: %w", doing, err))
@@ -210,7 +210,7 @@ func (s *settings) lostWay(p *position) string {
 			what += " (" + time.UnixMicro(p.timeUS).UTC().Format(time.RFC3339) + ")"
 		}
 	}
-	return fmt.Sprintf("the connector may have missed %s: drop slot %s if it still exists, or set %s=when_needed",
+	return fmt.Sprintf("Millrace may have missed %s: drop slot %s if it still exists, or set %s=when_needed",
 		what, s.slot, keySnapshotMode)
 }
 

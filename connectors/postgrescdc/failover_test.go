@@ -133,7 +133,7 @@ func TestFailover(t *testing.T) {
 	onLate := runner(t, handle(t, late.WithDatabase(name)))
 	onLate("INSERT INTO a SELECT generate_series(101,105)", "INSERT INTO other SELECT generate_series(1,50000)", "INSERT INTO a VALUES (106)")
 	if _, err := tryOpen(t, there, ahead); err == nil || connectors.IsRetriable(err) ||
-		!strings.Contains(err.Error(), "lacks changes that the connector has delivered") ||
+		!strings.Contains(err.Error(), "lacks changes that Millrace has delivered") ||
 		!strings.Contains(err.Error(), "when_needed") {
 		t.Errorf("a server that lacks changes: %v", err)
 	}

@@ -89,7 +89,7 @@ func (s *stream) fill(ctx context.Context) error {
 		found, err := s.fillTable(ctx, sh, rows)
 		if s.set.TableEvents && s.set.ReadsNew() && isOutdated(err) {
 			f.close()
-			s.snap.Reload(sh.id, "has changed before the connector could read values that the log lacks")
+			s.snap.Reload(sh.id, "has changed before Millrace could read values that the log lacks")
 			for _, l := range rows {
 				gone[l.record] = true
 			}

@@ -174,8 +174,8 @@ func (s *stream) probe(ctx context.Context) error {
 		if failures++; failures == watchFailures && len(s.polls.tables()) > 0 {
 			s.findings(checkPolls, connectors.Finding{
 				Code:    connectors.CodeCheckFailed,
-				Message: fmt.Sprintf("The connector cannot check its tables without replica identity for changes: %v", err),
-				Fix:     "remove the cause; the connector keeps trying",
+				Message: fmt.Sprintf("Millrace cannot check its tables without replica identity for changes: %v", err),
+				Fix:     "remove the cause; Millrace keeps trying",
 			})
 		}
 	}

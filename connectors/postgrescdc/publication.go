@@ -252,7 +252,7 @@ func (s *settings) refusals(info *serverInfo, tables []found) (problems cdc.Refu
 	if len(foreign) > 0 {
 		problems.Add(connectors.CodeMissingPrivilege, keyPublication, s.publication,
 			"Publication %s lacks %s, and user %q is not its owner and cannot add tables", s.publication, some(foreign), s.user).
-			Advise("ask the owner to run %s, or set another name so that the connector creates its own publication",
+			Advise("ask the owner to run %s, or set another name so that Millrace creates its own publication",
 				publicationSQL(s, pub, foreign))
 	}
 	if len(unowned) > 0 {
@@ -266,7 +266,7 @@ func (s *settings) refusals(info *serverInfo, tables []found) (problems cdc.Refu
 			way = fmt.Sprintf("run ALTER PUBLICATION %s SET (publish_via_partition_root = true)", quoteName(s.publication))
 		}
 		problems.Add(connectors.CodeTableNotCaptured, s.listed, strings.Join(missed, ","),
-			"The rows of %s are in partitions with their own names, and %s matches none of them, so the connector would "+
+			"The rows of %s are in partitions with their own names, and %s matches none of them, so Millrace would "+
 				"capture nothing", some(missed), s.listed).
 			Advise("match the partitions too, or %s", way)
 	}
@@ -364,7 +364,7 @@ func (s *settings) publishing(info *serverInfo) (sql string, joined []tableID, e
 	case !drops: // those that are there keep their columns and conditions
 		return "ALTER PUBLICATION " + quoteName(s.publication) + " ADD TABLE " + strings.Join(add, ", "), joined, nil
 	case pub.lists:
-		return "", nil, fmt.Errorf("publication %s has column lists, and it contains tables that the connector does not capture. With %s=filtered, the connector would remove the lists and publish hidden columns. Run ALTER PUBLICATION %s DROP TABLE for the extra tables, or set the mode to disabled", s.publication, keyAutocreate, quoteName(s.publication))
+		return "", nil, fmt.Errorf("publication %s has column lists, and it contains tables that Millrace does not capture. With %s=filtered, Millrace would remove the lists and publish hidden columns. Run ALTER PUBLICATION %s DROP TABLE for the extra tables, or set the mode to disabled", s.publication, keyAutocreate, quoteName(s.publication))
 	}
 	for _, t := range info.have {
 		if t.filter != "" { // somebody's own work
@@ -399,7 +399,7 @@ func awaits(tc connectors.TaskContext) func() {
 			tc.Moved()
 		}
 		if time.Since(since) > waitShownAfter {
-			tc.SetFindings(checkWaiting, waitFinding("", "The start of the connector"))
+			tc.SetFindings(checkWaiting, waitFinding("", "The start of the source"))
 		}
 	}
 }

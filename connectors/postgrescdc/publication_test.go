@@ -424,7 +424,7 @@ func TestSlotCopy(t *testing.T) {
 	if err == nil {
 		_, err = poll(t, again, 10*time.Second)
 	}
-	if err == nil || !strings.Contains(err.Error(), "the connector may have missed") {
+	if err == nil || !strings.Contains(err.Error(), "Millrace may have missed") {
 		t.Errorf("a reader whose slot has moved on: %v", err)
 	}
 	if problems := fmt.Sprint(validate(t.Context(), config(srv, name, keySlotCopy, "true", keySlot, "nowhere"))); !strings.Contains(problems, "no slot nowhere to copy") {

@@ -52,7 +52,7 @@ func (s *settings) checkNotRestored(ctx context.Context, c *conn, slot *slotInfo
 	missing := p.commit.timeUS != 0 && p.commit.at >= slot.confirmed && last != p.commit
 	if unread || missing {
 		return &slotLostError{fmt.Errorf("the history of the server at %s has changed, as after a restore from a "+
-			"snapshot: its log before %s has other transactions than the connector has read; %s", s.addr(), end, s.lostWay(p))}
+			"snapshot: its log before %s has other transactions than Millrace has read; %s", s.addr(), end, s.lostWay(p))}
 	}
 	return nil
 }

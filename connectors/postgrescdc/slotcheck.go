@@ -96,19 +96,19 @@ func (s *settings) checkSlot(ctx context.Context, p *position) error {
 			return &slotLostError{fmt.Errorf("the server at %s is on timeline %d, which does not continue timeline %d of the stored offset. Check whether this is the old primary from before a failover; %s", s.addr(), now.timeline, p.timeline, s.lostWay(p))}
 		}
 		if read := max(p.last, p.txn); read > parted {
-			return &slotLostError{fmt.Errorf("the server at %s had the log only up to %s when it was promoted, but the connector has read up to %s: the server lacks changes that the connector has delivered; %s", s.addr(), parted, read, s.lostWay(p))}
+			return &slotLostError{fmt.Errorf("the server at %s had the log only up to %s when it was promoted, but Millrace has read up to %s: the server lacks changes that Millrace has delivered; %s", s.addr(), parted, read, s.lostWay(p))}
 		}
 		p.at, p.timeline = min(p.at, parted), now.timeline
 	}
 	if slot.confirmed > p.at {
-		return &slotLostError{fmt.Errorf("slot %s is already at %s, but the connector has only read up to %s: the slot was created again (after a failover?), or another client has read from it; %s", s.slot, slot.confirmed, p.at, s.lostWay(p))}
+		return &slotLostError{fmt.Errorf("slot %s is already at %s, but Millrace has only read up to %s: the slot was created again (after a failover?), or another client has read from it; %s", s.slot, slot.confirmed, p.at, s.lostWay(p))}
 	}
 	row, err := s.insertPosition(ctx, c)
 	if err != nil {
 		return err
 	}
 	if end, err := parseLSN(row[0]); err != nil || end < p.at {
-		return errors.Join(err, &slotLostError{fmt.Errorf("the server's log ends at %s, but the connector has read up to %s: after a failover the server lacks changes that the connector has delivered; %s", row[0], p.at, s.lostWay(p))})
+		return errors.Join(err, &slotLostError{fmt.Errorf("the server's log ends at %s, but Millrace has read up to %s: after a failover the server lacks changes that Millrace has delivered; %s", row[0], p.at, s.lostWay(p))})
 	}
 	return s.checkNotRestored(ctx, c, slot, p)
 }

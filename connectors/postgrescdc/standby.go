@@ -92,7 +92,7 @@ func (s *settings) inspectStandby(ctx context.Context, primary *conn, info *serv
 		problem, fix = "cannot have a failover slot", "remove "+keySlotFailover
 	case info.slot != nil:
 		problem = fmt.Sprintf("cannot take slot %s over from the primary", s.slot)
-		fix = fmt.Sprintf("run SELECT pg_drop_replication_slot(%s) on the primary, after which the connector needs a "+
+		fix = fmt.Sprintf("run SELECT pg_drop_replication_slot(%s) on the primary, after which the source needs a "+
 			"new snapshot", quoteText(s.slot))
 	}
 	if info.slot, err = c.slot(ctx, s.slot); err != nil || problem == "" {

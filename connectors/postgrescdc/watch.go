@@ -98,8 +98,8 @@ func (s *stream) watchTables(ctx context.Context) error {
 			if failures++; failures == watchFailures {
 				s.findings(checkWatcher, connectors.Finding{
 					Code:    connectors.CodeCheckFailed,
-					Message: fmt.Sprintf("The connector cannot check its tables, and may miss changes of them: %v", err),
-					Fix:     "remove the cause; the connector keeps trying",
+					Message: fmt.Sprintf("Millrace cannot check its tables, and may miss changes of them: %v", err),
+					Fix:     "remove the cause; Millrace keeps trying",
 				})
 			}
 			continue

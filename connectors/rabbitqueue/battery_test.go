@@ -365,7 +365,7 @@ func TestDeletedFromStream(t *testing.T) {
 	if _, _, err = s.read(task); err == nil { // what was under way still comes
 		t.Fatal("the reader was moved on, and says nothing")
 	}
-	gap(t, err, "before the connector had read them")
+	gap(t, err, "before Millrace had read them")
 	_, err = s.open(offsets[len(offsets)-1], "fail")
 	gap(t, err, "messages 5 to "+strconv.FormatInt(first-1, 10))
 	_, err = s.open(map[string]any{"next": first - 2}, "fail")

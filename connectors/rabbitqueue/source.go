@@ -178,14 +178,14 @@ func (s *source) complete() error {
 	case err != nil:
 		return err
 	case at == beyond:
-		what, at = fmt.Sprintf("stream %s ends before message %d, which the connector has read: the stream was created again, or lost its newest messages. If the connector continues, it reads the stream from its beginning", s.name, s.next-1), 0
+		what, at = fmt.Sprintf("stream %s ends before message %d, which Millrace has read: the stream was created again, or lost its newest messages. If the source continues, it reads the stream from its beginning", s.name, s.next-1), 0
 	case at <= s.next+1: // the server may have written one entry of its own between the last message and the next
 		return nil
 	default:
-		what = fmt.Sprintf("the server deleted messages %d to %d of stream %s before the connector had read them: raise the stream's limits (x-max-age, x-max-length-bytes)", s.next, at-1, s.name)
+		what = fmt.Sprintf("the server deleted messages %d to %d of stream %s before Millrace had read them: raise the stream's limits (x-max-age, x-max-length-bytes)", s.next, at-1, s.name)
 	}
 	if s.v.String(queue.Gap) == queue.GapFail {
-		return fmt.Errorf("%s; with %s=%s the connector continues with the existing messages", what, queue.Gap, queue.GapContinue)
+		return fmt.Errorf("%s; with %s=%s the source continues with the existing messages", what, queue.Gap, queue.GapContinue)
 	}
 	s.log.Warn("messages of a stream are missing; the connector continues", "stream", s.name, "err", what)
 	s.next = at
@@ -232,7 +232,7 @@ func (s *source) find(place int64) (int64, error) {
 			if has {
 				return beyond, nil
 			}
-			return 0, connectors.Retriable(fmt.Errorf("stream %s shows no messages, but the connector has read message %d: the stream is not ready, or was created again and is empty", s.name, place))
+			return 0, connectors.Retriable(fmt.Errorf("stream %s shows no messages, but Millrace has read message %d: the stream is not ready, or was created again and is empty", s.name, place))
 		}
 	}
 }

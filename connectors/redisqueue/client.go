@@ -98,7 +98,7 @@ func explain(err error) error {
 	case "NOPERM":
 		return fmt.Errorf("the user lacks a permission (see the server's ACL): %w", err)
 	case "MOVED", "CROSSSLOT":
-		return fmt.Errorf("the server is a Redis Cluster, which this connector does not support: %w", err)
+		return fmt.Errorf("the server is a Redis Cluster, which Millrace does not support: %w", err)
 	}
 	if slices.Contains(passing, word) {
 		return connectors.Retriable(err)

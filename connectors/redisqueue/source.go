@@ -328,7 +328,7 @@ func (s *source) complete(p *place, now *redis.XInfoStream) error {
 	case now.EntriesAdded == 0: // a server older than 7 does not count
 		return nil
 	case older(now.LastGeneratedID, p.id):
-		what = fmt.Sprintf("the last entry is %s, but the connector has read up to %s: the stream was created again, or a failover has lost its newest entries. If the connector continues, it reads the stream from its beginning", now.LastGeneratedID, p.id)
+		what = fmt.Sprintf("the last entry is %s, but Millrace has read up to %s: the stream was created again, or a failover has lost its newest entries. If the source continues, it reads the stream from its beginning", now.LastGeneratedID, p.id)
 	case now.EntriesAdded < p.passed && now.Length > 0 && !older(p.id, now.FirstEntry.ID):
 		p.passed = unknown // a failover has lost what was read already
 		return nil
@@ -341,10 +341,10 @@ func (s *source) complete(p *place, now *redis.XInfoStream) error {
 		return nil
 	}
 	if what == "" {
-		what = fmt.Sprintf("%d entries after %s were removed before the connector had read them: raise the stream's limit (MAXLEN), or delete entries later", lost, p.id)
+		what = fmt.Sprintf("%d entries after %s were removed before Millrace had read them: raise the stream's limit (MAXLEN), or delete entries later", lost, p.id)
 	}
 	if s.v.String(queue.Gap) == queue.GapFail {
-		return fmt.Errorf("%s; with %s=%s the connector continues with the existing entries", what, queue.Gap, queue.GapContinue)
+		return fmt.Errorf("%s; with %s=%s the source continues with the existing entries", what, queue.Gap, queue.GapContinue)
 	}
 	s.lost += lost
 	s.log.Warn("entries of a stream are missing; the connector continues", "stream", p.stream, "lost", lost, "err", what)

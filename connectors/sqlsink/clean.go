@@ -16,7 +16,7 @@ var _ connectors.Cleaner = (*task)(nil)
 // stays without an owner, so that a later connector can adopt the table.
 func (*task) Clean(ctx context.Context, config map[string]string) error {
 	if config["name"] == "" {
-		return errors.New("the config lacks the connector's name")
+		return errors.New("the config lacks the sink's name")
 	}
 	t, err := inspect(ctx, config)
 	if err != nil {
@@ -45,7 +45,7 @@ func (*task) Clean(ctx context.Context, config map[string]string) error {
 	}
 	for _, statement := range statements {
 		if err := t.db.Define(ctx, statement); err != nil && t.db.Judge(err) != sqldb.Outdated {
-			return t.failure("remove the connector's state", err)
+			return t.failure("remove the sink's state", err)
 		}
 	}
 	return nil

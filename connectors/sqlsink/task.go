@@ -156,7 +156,7 @@ func (t *task) FollowTable(
 		return t.stream.follow(ctx, e, sample)
 	}
 	if t.stream != nil {
-		return nil, fmt.Errorf("topic %s is no stream topic, but the connector has read one: use a connector for each kind",
+		return nil, fmt.Errorf("topic %s is no stream topic, but the sink has read one: use a connector for each kind",
 			sample.From())
 	}
 	if err := t.createStates(ctx); err != nil {

@@ -31,7 +31,7 @@ func decodePosition(stored map[string]any) (position, error) {
 		err = fmt.Errorf("the field \"seq\" of the offset has the invalid value %d", p.Seq)
 	}
 	if err != nil {
-		return p, fmt.Errorf("the stored offset does not have this connector's form: %w", err)
+		return p, fmt.Errorf("the stored offset does not have this source's form: %w", err)
 	}
 	return p, nil
 }

@@ -314,7 +314,7 @@ func problemsWithin(
 			if x := recover(); x != nil { // I9: a connector's check must not take the node along
 				done <- result{problems: []configdef.Problem{{
 					Key: config.ConnectorClass, Value: p.Class,
-					Message: fmt.Sprintf("The connector's validation panicked: %v", x),
+					Message: fmt.Sprintf("The validation panicked: %v", x),
 				}}}
 			}
 		}()
@@ -337,7 +337,7 @@ func problemsWithin(
 			over, late = nil, time.After(100*time.Millisecond)
 		case <-late:
 			return append(problems, configdef.Problem{Key: config.ConnectorClass, Value: p.Class, Message: fmt.Sprintf(
-				"The connector's validation took longer than %v: the system that it connects to does not answer.",
+				"The validation took longer than %v: the external system does not answer.",
 				limit,
 			)}), nil
 		}

@@ -47,7 +47,7 @@ func checkIgnored(spec *configdef.Spec, given map[string]string) (problems []con
 		k, _ := spec.Lookup(name)
 		if strings.HasPrefix(k.Doc, ignoredDoc) && driverTLS.MatchString(name) && !switchedOff.MatchString(given[name]) {
 			problems = append(problems, configdef.Problem{Key: name, Message: name + " would not secure the connection, " +
-				"because there is no Java driver. Remove it, and use the connector's own TLS settings."})
+				"because there is no Java driver. Remove it, and use Millrace's own TLS settings."})
 		}
 	}
 	return problems

@@ -35,7 +35,7 @@ func stored(
 	read func(ctx context.Context, partition map[string]any) (map[string]any, error),
 ) *connectorv1.StoredOffsets {
 	if ctx.Err() != nil {
-		return &connectorv1.StoredOffsets{Id: q.Id, Error: "the connector is stopping"}
+		return &connectorv1.StoredOffsets{Id: q.Id, Error: "the plugin is stopping"}
 	}
 	out := &connectorv1.StoredOffsets{Id: q.Id}
 	for _, text := range q.Partitions {

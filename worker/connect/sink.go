@@ -179,7 +179,7 @@ func (s *sink) take(ctx context.Context, a *connectorv1.SinkResponse) error {
 	case *connectorv1.SinkResponse_Failure:
 		return failure(k.Failure, s.tc.Logger)
 	case *connectorv1.SinkResponse_Rewind:
-		return connectors.Restart(errors.New("the connector asked to read earlier records again (it set an offset), so its task restarts"))
+		return connectors.Restart(errors.New("the plugin asked to read earlier records again (it set an offset), so its task restarts"))
 	case *connectorv1.SinkResponse_Flushed:
 		maps.Copy(s.durable, offsetsOf(k.Flushed.Offsets))
 	case *connectorv1.SinkResponse_Rejected:

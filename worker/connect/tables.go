@@ -113,7 +113,7 @@ func (t *target) PlanTargets(
 		return nil, plain(err)
 	}
 	if len(a.Plans) != len(tables) {
-		return nil, fmt.Errorf("the connector has returned %d plans for %d tables", len(a.Plans), len(tables))
+		return nil, fmt.Errorf("the plugin has returned %d plans for %d tables", len(a.Plans), len(tables))
 	}
 	plans := make([]connectors.TargetPlan, len(tables))
 	for i, m := range a.Plans {
@@ -166,7 +166,7 @@ func scannedRows(m *connectorv1.ScanTableResponse, width int, row func(values []
 	}
 	for i, n := range m.Lengths {
 		if len(m.Lengths)%width != 0 || int(n) > len(rest) {
-			return errors.New("the connector has sent an incomplete row")
+			return errors.New("the plugin has sent an incomplete row")
 		}
 		if values[i%width] = nil; n >= 0 {
 			values[i%width], rest = rest[:n:n], rest[n:]

@@ -161,7 +161,7 @@ func (t *target) Flush(ctx context.Context) error {
 	}
 	// The worker takes all that was put for durable now, so a program that disagrees would lose records.
 	for tp, held := range (gathering{t}).Held() {
-		return fmt.Errorf("the connector has flushed %s-%d only up to offset %d, but it took records up to %d; "+
+		return fmt.Errorf("the plugin has flushed %s-%d only up to offset %d, but it took records up to %d; "+
 			"a sink that gathers records for longer must say so (Class.gathers)", tp.Topic, tp.Partition, held, t.next[tp])
 	}
 	return nil
@@ -206,7 +206,7 @@ func (t *target) await(
 		case *connectorv1.SinkResponse_Failure:
 			return nil, failure(k.Failure, t.tc.Logger)
 		case *connectorv1.SinkResponse_Rewind:
-			return nil, connectors.Restart(errors.New("the connector asked to read earlier records again (it set an offset), so its task restarts"))
+			return nil, connectors.Restart(errors.New("the plugin asked to read earlier records again (it set an offset), so its task restarts"))
 		case *connectorv1.SinkResponse_Progress:
 			progress(t.tc, k.Progress)
 		case *connectorv1.SinkResponse_Flushed:

@@ -46,7 +46,7 @@ type HangError struct {
 
 // Error says what hangs, and for how long.
 func (e *HangError) Error() string {
-	return fmt.Sprintf("the connector hangs: %s has not returned for %v (task.hang.timeout.ms); the worker aborted the attempt",
+	return fmt.Sprintf("the task hangs: %s has not returned for %v (task.hang.timeout.ms); the worker aborted the attempt",
 		health.DescribeWait(string(e.On)), e.For.Round(time.Millisecond))
 }
 

@@ -47,7 +47,7 @@ func (n *Notes) Load(ctx context.Context) (map[string]json.RawMessage, error) {
 		return err
 	})
 	if err != nil {
-		return nil, connectors.Retriable(fmt.Errorf("cannot read the notes of the connector in topic %s: %w",
+		return nil, connectors.Retriable(fmt.Errorf("cannot read the task's notes in topic %s: %w",
 			n.d.OffsetsTopic, err))
 	}
 	return found, nil
@@ -62,7 +62,7 @@ func (n *Notes) Save(ctx context.Context, list ...connectors.Note) error {
 		return err
 	})
 	if err != nil {
-		return connectors.Retriable(fmt.Errorf("cannot write notes of the connector to topic %s: %w", n.d.OffsetsTopic, err))
+		return connectors.Retriable(fmt.Errorf("cannot write the task's notes to topic %s: %w", n.d.OffsetsTopic, err))
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ func ParseCloseGap(data, openID string) (request contract.CloseGap, err error) {
 		return request, fmt.Errorf("the signal's data must be a JSON object with id: %w", err)
 	}
 	if request.ID == "" || request.ID != openID {
-		return request, fmt.Errorf("the connector has no open gap %q", request.ID)
+		return request, fmt.Errorf("the source has no open gap %q", request.ID)
 	}
 	return request, nil
 }

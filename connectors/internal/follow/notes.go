@@ -45,7 +45,7 @@ func (n *noteStore) Load(ctx context.Context) (states []*State, err error) {
 		}
 		s := &State{Key: name}
 		if err := json.Unmarshal(value, s); err != nil {
-			return nil, connectors.Restart(fmt.Errorf("cannot read the connector's note %s: %w", name, err))
+			return nil, connectors.Restart(fmt.Errorf("cannot read the sink's note %s: %w", name, err))
 		}
 		states, saved[name] = append(states, s), value
 	}

@@ -206,7 +206,7 @@ func (o *Owners) degrade(ctx context.Context, err error) error {
 	o.tc.SetFindings("table owners", connectors.Finding{
 		Code:    connectors.CodeCheckFailed,
 		Message: "The sink may not notice that two topics write to the same table: " + err.Error(),
-		Fix:     "Let the connector read and write that topic and restart it, or set " + Merge + "=true.",
+		Fix:     "Let Millrace read and write that topic and restart the sink, or set " + Merge + "=true.",
 	})
 	return nil
 }

@@ -149,7 +149,7 @@ func (n partsNode) failures(ctx context.Context, t *testing.T) {
 	waitForMessages(ctx, t, n.broker, "beside", showValue, "works+a")
 	testkit.Eventually(t, javaLimit, "the task fails because it hangs", func() error {
 		s, err := n.cluster.Status(ctx, "hang")
-		if err == nil && (len(s.Tasks) == 0 || !strings.Contains(s.Tasks[0].Trace, "the connector hangs")) {
+		if err == nil && (len(s.Tasks) == 0 || !strings.Contains(s.Tasks[0].Trace, "the task hangs")) {
 			err = fmt.Errorf("%+v", s)
 		}
 		return err

@@ -27,7 +27,7 @@ func raw(dst []byte, v any) ([]byte, bool, error) {
 	}
 	b, ok := v.([]byte)
 	if !ok {
-		return dst, false, fmt.Errorf("the connector must return serialized messages, but has returned a %T instead of bytes",
+		return dst, false, fmt.Errorf("the source must return serialized messages, but has returned a %T instead of bytes",
 			v)
 	}
 	return append(dst, b...), true, nil

@@ -166,7 +166,7 @@ func (g *engine) inputsOf(topic string, label tableevent.Label, stream bool) ([]
 		}
 		missed := in.shape.Label.Topic == "" && g.tx.StartedLate(topic)
 		if in.shape.Label, in.shape.Stream = label, stream; missed {
-			g.setProblem(in, "had records before the first one that the connector has read")
+			g.setProblem(in, "had records before the first one that the step has read")
 		}
 		inputs = append(inputs, in)
 	}

@@ -86,7 +86,7 @@ func (n *reloadGate[K, P, T]) count(ctx context.Context, id K) (int64, error) {
 	defer c.Close()
 	counter, ok := c.(RowCounter[T])
 	if !ok {
-		return 0, fmt.Errorf("the connector cannot count the rows of table %s", id)
+		return 0, fmt.Errorf("the source cannot count the rows of table %s", id)
 	}
 	t, err := c.Table(ctx, id, false)
 	if err != nil || t == nil {

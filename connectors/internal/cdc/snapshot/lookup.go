@@ -148,7 +148,7 @@ func Survey[K Name, P, T any](
 			if err != nil {
 				out.Findings = append(out.Findings, connectors.Finding{
 					Code: connectors.CodeTableNotReadable, Action: connectors.ActionExclude,
-					Table: name, Message: fmt.Sprintf("The connector cannot read table %s: %v", name, err),
+					Table: name, Message: fmt.Sprintf("Millrace cannot read table %s: %v", name, err),
 					Fix: "remove the cause",
 				})
 			} else if t != nil {

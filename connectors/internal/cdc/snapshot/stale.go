@@ -24,7 +24,11 @@ type Stale struct {
 	Unread bool
 }
 
-const causeTruncated = "was truncated, and " + cdc.KeySkipped + " contains t, so the connector skipped the event"
+// causeTruncated is stored in offsets and compared, so it must not change. Users read shownTruncated.
+const (
+	causeTruncated = "was truncated, and " + cdc.KeySkipped + " contains t, so the connector skipped the event"
+	shownTruncated = "was truncated, and " + cdc.KeySkipped + " contains t, so Millrace skipped the event"
+)
 
 // staleTables keeps Stored.Stale, and reports stale and missing tables as findings. It belongs to
 // the stream's goroutine.
@@ -107,13 +111,17 @@ func (n *staleTables[K]) publishStale() {
 }
 
 func (n *staleTables[K]) finding(name string, s Stale) connectors.Finding {
+	cause := s.Cause
+	if cause == causeTruncated {
+		cause = shownTruncated
+	}
 	f := connectors.Finding{
 		Code: connectors.CodeStaleRows, Action: connectors.ActionReload, Table: name,
-		Message: fmt.Sprintf("table %s %s: its copies may keep rows that the source no longer has", name, s.Cause),
+		Message: fmt.Sprintf("table %s %s: its copies may keep rows that the source no longer has", name, cause),
 		Fix:     "empty the copies of the table, or repair them with millrace verify table --repair",
 	}
 	if s.Unread {
-		f.Message = fmt.Sprintf("table %s %s: its copies may differ from it", name, s.Cause)
+		f.Message = fmt.Sprintf("table %s %s: its copies may differ from it", name, cause)
 		f.Code, f.Fix = connectors.CodeCopyDiffers, "empty the copies of the table"
 	}
 	if n.announcer.isOn && n.announcer.Options.Shape.Stream { // the reload removes the extra rows
