@@ -142,7 +142,7 @@ func (s *Operator) AskSink(ctx context.Context, sink string, request guard.Reque
 	}
 	at := slices.IndexFunc(p.Members, func(m stored.Member) bool { return m.Name == sink })
 	if at < 0 {
-		return fault.New(fault.NotFound, "Pipeline %s no longer has the connector %s", name, sink)
+		return fault.New(fault.NotFound, "Pipeline %s no longer has the sink %s", name, sink)
 	}
 	return s.AskSinkOf(ctx, p, p.Members[at], request)
 }

@@ -12,15 +12,13 @@ type mention struct {
 	Key, Value string
 }
 
-// quotedData matches quotations and rows. The patterns below match it first, so that no word inside
-// them counts.
+// quotedData matches quotations and rows. keyOrData matches it first, so that no word inside them
+// counts.
 const quotedData = `"(?:[^"\\]|\\.)*"|\B'[^']*'|` + "`[^`]*`" + `|\{[^}]*\}|(?:=|contains )\([^)]*\)`
 
 var (
 	// keyOrData matches a dotted name with an optional value.
 	keyOrData = regexp.MustCompile(quotedData + `|([\pL\w-]+(?:\.[\pL\w-]+)+)(?:=([\w-]+(?:\.[\w-]+)*))?`)
-	// selfOrData matches the words by which a connector's messages refer to that connector.
-	selfOrData = regexp.MustCompile(quotedData + `|\b[Tt]h(?:e|is) (connector)\b`)
 	// A name counts as a key only next to one of these words, because a table or value can have a
 	// key's name. TestMessagesUseKeysOfFile finds the messages that need another word.
 	wordsBeforeKey = strings.Fields("add and as below both but by change check correct either for in increase it " +
@@ -28,16 +26,6 @@ var (
 	wordsAfterKey = strings.Fields("and cannot gives has is lets must names needs points")
 	nounsOfData   = strings.Fields("collection column field file index row table tables topic value")
 )
-
-// namePipeline replaces "the connector" by "the pipeline", whose user has created no connector.
-func namePipeline(text string) string {
-	for _, at := range slices.Backward(selfOrData.FindAllStringSubmatchIndex(text, -1)) {
-		if at[2] >= 0 {
-			text = text[:at[2]] + "pipeline" + text[at[3]:]
-		}
-	}
-	return text
-}
 
 // findMentions returns the dotted names that a text uses as one would use a key.
 func findMentions(text string) (found []mention) {

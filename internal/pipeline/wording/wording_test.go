@@ -70,18 +70,24 @@ var mayNameConnectors = []string{
 	// These commands and endpoints are about plain connectors.
 	"coordinator/herder/", "internal/verify/connectorcheck/", "internal/verify/pairing/", "internal/verify/repair.go",
 	"internal/function/replay/", "internal/kafka/dlq/", "internal/kafka/ledger/", "internal/kafka/trim/",
-	"internal/kafka/kafkaconf/", "worker/trial.go", "worker/connect/", "connectors/filestream/",
+	"internal/kafka/kafkaconf/", "worker/trial.go", "worker/connect/", "connectors/filestream/", "cdc/diagnose.go",
+	"the partition of this connector",
 	// A pipeline gets other advice here.
 	"internal/telemetry/health/advice.go", "connector offsets", "connectors/searchsink/keychange.go",
+	"internal/telemetry/health/health.go", "Stop the connector, and either", "To continue with the records that exist",
+	// This is a stored value, which users read in other words.
+	"so the connector skipped the event",
+	// This is a sentence of Kafka Connect.
+	"The DLQ topic",
 	// A pipeline's expansion excludes these mistakes.
 	"worker/pipe/tables.go", "use a connector for each kind", "use a transform connector", "no pipeline's target",
 	"connector-defined", "has the unknown kind",
-	// These are values of a REST field, which messages show in other words.
-	"connector open", "connector close",
 	// These are about the whole node, or for programmers.
 	"internal/config/class.go", "internal/config/node.go", "quiet connectors", "connectors: ", "of the step or connector",
+	"the connector rejects record", "the data that a signal has requested",
 	// These are help texts.
 	"Connector name", "Connector class", "The sql connector with", "It replaces a transform connector",
+	"What to do when", "quality of service",
 }
 
 var (
@@ -112,11 +118,6 @@ func TestMessagesNameNoConnector(t *testing.T) {
 	}
 	if len(unused) > 0 {
 		t.Errorf("no message has %q any more", unused)
-	}
-	const quoting = `The connector refuses "the connector" in Key (name)=(this connector): check the connector's user`
-	want := `The pipeline refuses "the connector" in Key (name)=(this connector): check the pipeline's user`
-	if got := w.Rewrite(quoting); got != want {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -186,7 +187,11 @@ func TestMessagesUseKeysOfFile(t *testing.T) {
 			rewritten[fmt.Sprintf("%q\n", text)] = true
 		}
 	}
-	for _, part := range append([]string{groupAdvice}, outsidePipelines...) {
+	parts := slices.Clone(outsidePipelines)
+	for pair := range slices.Chunk(loopPhrases, 2) {
+		parts = append(parts, pair[0])
+	}
+	for _, part := range parts {
 		if !slices.ContainsFunc(found, func(m messages.Message) bool { return strings.Contains(m.File+m.Text, part) }) {
 			t.Errorf("no message has %q any more", part)
 		}
@@ -272,6 +277,7 @@ func TestWordingKeepsTextOfUsers(t *testing.T) {
 	w := NewWording(spec, fixture.Expand(t, spec).Members[0], func(name string) bool { return name == "database.port" })
 	for _, p := range []api.PipelineProblem{
 		{Message: "Table database.user has no key."},
+		{Message: "ERROR: the connector is worn (SQLSTATE P0001)"},
 		{Message: "The copy of database.port differs."},
 		{Message: "The copy of database.user differs.", Table: "database.user"},
 		{Message: `the table's value 'set database.user' or "in topic.prefix" is too long`},
