@@ -10,6 +10,7 @@ from typing import Any
 
 import grpc
 import pytest
+
 from millrace._proto import connector_pb2 as pb
 from millrace._proto import connector_pb2_grpc as rpc
 

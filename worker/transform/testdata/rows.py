@@ -1,4 +1,5 @@
 import pyarrow.compute as pc
+
 from millrace.arrow import on_rows, with_column
 
 
