@@ -388,8 +388,8 @@ func TestEventHandlers(t *testing.T) {
 				o := interpreted(t, language, program, handler)
 				o.Event, o.MaxRecords = event, 2
 				good, bad := message("people", "1", `{"name":"ann"}`), message("people", "1", `{"name":"bad"}`)
-				const failed = "bad in shop.people-0@0"
-				hasInOrder(t, results(t, opened(t, opener(o)), good, bad, good), failed, failed, `1 {"name":"ann"}`)
+				const passed, failed = `1 {"name":"ann"}`, "bad in shop.people-0@0"
+				hasInOrder(t, results(t, opened(t, opener(o)), good, bad, good), passed, failed, passed)
 			})
 		}
 	}
