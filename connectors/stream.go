@@ -7,6 +7,9 @@ import "context"
 // topic in Origin.
 const StreamTopicKey = "stream.topic"
 
+// PipelineKey is the config key that tells a sink the name of its pipeline. Other sinks lack it.
+const PipelineKey = "millrace.pipeline"
+
 // StreamParallelKey is the config key with which a pipeline lets a sink use more connections and tasks.
 const StreamParallelKey = "stream.parallel"
 

@@ -62,7 +62,7 @@ func (r *reworded) Unwrap() error        { return r.err }
 type Advice struct{ Connector, Pipeline string }
 
 // WithAdvice returns a PipelineError that appends the advice to the text of err, which must not be nil.
-// A connector in another program reports only the form for connectors.
+// A source in another program reports only the form for connectors.
 func WithAdvice(err error, advice Advice) error { return &advised{err, advice} }
 
 type advised struct {

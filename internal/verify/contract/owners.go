@@ -5,13 +5,14 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 const (
 	// PipelineKey tells a sink the name of its pipeline. WithPipeline adds it to the config of each
 	// task and call, so stored configs lack it. A sink without it neither records nor checks owners.
-	PipelineKey = "millrace.pipeline"
+	PipelineKey = connectors.PipelineKey
 	// TakeOverKey has a target's take_over, separated by commas.
 	TakeOverKey = "table.take.over"
 )

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/proto/connector/codec"
 	connectorv1 "github.com/millrace/millrace/proto/connector/v1"
@@ -23,6 +24,8 @@ type sinkRun struct {
 	calls  chan sinkCall
 	notes  *notes
 	stop   context.CancelFunc
+	// inPipeline is true if the task belongs to a pipeline.
+	inPipeline bool
 	// next is the offset behind the last record that the task has taken.
 	next map[connectors.TopicPartition]int64
 
@@ -53,7 +56,8 @@ func (*Server) Sink(stream grpc.BidiStreamingServer[connectorv1.SinkRequest, con
 	defer stop()
 	t := &sinkRun{
 		stream: stream, plugin: p, calls: make(chan sinkCall, 4), stop: stop,
-		next: map[connectors.TopicPartition]int64{}, epochs: map[connectors.TopicPartition]uint64{},
+		inPipeline: first.GetOpen().GetConfig()[connectors.PipelineKey] != "",
+		next:       map[connectors.TopicPartition]int64{}, epochs: map[connectors.TopicPartition]uint64{},
 		life: newLife(stream, func(p *connectorv1.Progress) *connectorv1.SinkResponse {
 			return &connectorv1.SinkResponse{Kind: &connectorv1.SinkResponse_Progress{Progress: p}}
 		}),
@@ -61,11 +65,21 @@ func (*Server) Sink(stream grpc.BidiStreamingServer[connectorv1.SinkRequest, con
 	t.notes = &notes{send: t.send, answers: make(chan *connectorv1.Notes, 1), ended: ctx.Done()}
 	go t.read(ctx) // ends with the stream
 	go t.tell(ctx)
-	err = guard(func() error { return t.run(ctx, first.GetOpen()) })
+	err = t.call(func() error { return t.run(ctx, first.GetOpen()) })
 	if err != nil && ctx.Err() == nil {
 		return t.send(&connectorv1.SinkResponse{Kind: &connectorv1.SinkResponse_Failure{Failure: failure(err)}})
 	}
 	return nil
+}
+
+// call is guard for the task's methods. In a pipeline, its error has the advice for the pipeline's
+// file. The worker cannot choose that, because it gets only the text.
+func (t *sinkRun) call(f func() error) error {
+	err := guard(f)
+	if t.inPipeline {
+		return configdef.ForPipeline(err)
+	}
+	return err
 }
 
 // read hands on what Millrace sends.
@@ -200,7 +214,7 @@ func offsetMessages(of map[connectors.TopicPartition]int64) (out []*connectorv1.
 
 func (t *sinkRun) put(ctx context.Context, records []record.Record) *connectorv1.Put {
 	out := &connectorv1.Put{}
-	out.Bad, out.Failure = outcome(guard(func() error { return t.task.Put(ctx, records) }))
+	out.Bad, out.Failure = outcome(t.call(func() error { return t.task.Put(ctx, records) }))
 	if len(out.Bad) == 0 && out.Failure == nil {
 		for i := range records {
 			tp := connectors.TopicPartition{Topic: records[i].From(), Partition: records[i].Partition}
@@ -213,7 +227,7 @@ func (t *sinkRun) put(ctx context.Context, records []record.Record) *connectorv1
 func (t *sinkRun) flush(ctx context.Context, f *connectorv1.Flush) *connectorv1.Flushed {
 	out := &connectorv1.Flushed{}
 	g, gathers := t.task.(connectors.Gatherer)
-	out.Bad, out.Failure = outcome(guard(func() error {
+	out.Bad, out.Failure = outcome(t.call(func() error {
 		if gathers && f.Finish {
 			g.Finish()
 		}

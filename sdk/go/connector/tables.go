@@ -15,7 +15,7 @@ import (
 
 func (t *sinkRun) follow(ctx context.Context, m *connectorv1.FollowTable) *connectorv1.SinkResponse {
 	out := &connectorv1.Followed{}
-	if err := guard(func() error {
+	if err := t.call(func() error {
 		task, ok := t.task.(connectors.TableFollower)
 		if !ok {
 			return errors.New("the sink does not apply table events")
