@@ -43,7 +43,7 @@ func (s *stream) decided(ctx context.Context, q *statement) error {
 				}
 			}
 		case !known:
-			return fmt.Errorf("the connector cannot read the rows of XA transaction %s, which committed at %s: it was prepared before the connector started to read the log. Start again when no XA transaction is prepared (XA RECOVER), or with a %s that reads tables", q.xid, s.read, keySnapshotMode)
+			return fmt.Errorf("the source cannot read the rows of XA transaction %s, which committed at %s: it was prepared before Millrace started to read the log. Start again when no XA transaction is prepared (XA RECOVER), or with a %s that reads tables", q.xid, s.read, keySnapshotMode)
 		case at.file != "":
 			s.beginTxn()
 			if err := s.replay(ctx, at); err != nil {

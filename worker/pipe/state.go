@@ -69,7 +69,7 @@ func openState(ctx context.Context, d runner.Deps, o *StateOptions, admin *kafka
 	case !hasOffsets:
 		err = s.reset(ctx, producer, purpose)
 	case s.Get(purposeKey) == nil:
-		err = damaged("the connector has offsets, but topic %s does not have its state")
+		err = damaged("the step has offsets, but topic %s does not have its state")
 	case !bytes.Equal(s.Get(purposeKey), purpose):
 		err = damaged("the state in topic %s was built with another config; to keep the state, undo the change")
 	}
@@ -90,7 +90,7 @@ func (s *taskState) ensureChangelog(ctx context.Context, d runner.Deps, admin *k
 	}
 	settings, _ := admin.TopicSettings(ctx, s.topic) // the login may lack this right
 	if strings.Contains(settings["cleanup.policy"], "delete") {
-		return fmt.Errorf("topic %s would lose the connector's state: set its cleanup.policy to compact", s.topic)
+		return fmt.Errorf("topic %s would lose the step's state: set its cleanup.policy to compact", s.topic)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -35,7 +36,11 @@ func alone(ctx context.Context, admin *kafka.Admin, group string) error {
 	defer cancel()
 	n, err := admin.GroupMembers(wait, group)
 	if err == nil && n > 0 {
-		err = connectors.Retriable(fmt.Errorf("consumer group %s has members elsewhere (%d): stop the connector with this name in the other cluster, or set consumer.override.group.id", group, n))
+		err = fmt.Errorf("consumer group %s has members elsewhere (%d)", group, n)
+		err = connectors.Retriable(configdef.WithAdvice(err, configdef.Advice{
+			Connector: ": stop the connector with this name in the other cluster, or set consumer.override.group.id",
+			Pipeline:  ": stop the pipeline with this name in the other cluster",
+		}))
 	}
 	return err
 }

@@ -30,23 +30,11 @@ func NewWording(spec api.PipelineSpec, m stored.Member, isTable func(string) boo
 	return Wording{sync.OnceValue(func() *Vocabulary { return NewVocabulary(spec, m) }), isTable}
 }
 
-// loopPhrases has pairs of a phrase in worker/sink or worker/pipe and its form for a pipeline. Add no
-// others: word a new message for both kinds of users, or give it a configdef.Advice.
-var loopPhrases = []string{
-	"stop the connector with this name in the other cluster, or set consumer.override.group.id",
-	"stop the pipeline with this name in the other cluster",
-	"the connector has offsets, but", "the step has offsets, but",
-	"would lose the connector's state", "would lose the step's state",
-}
-
-var loopReplacer = strings.NewReplacer(loopPhrases...)
-
 // conjunctions join the keys of a list.
 var conjunctions = []string{", ", " and ", " or "}
 
 // Rewrite returns a text with the file's names for the member's keys.
 func (w Wording) Rewrite(text string) string {
-	text = loopReplacer.Replace(text)
 	var out strings.Builder
 	var previous term
 	end := 0

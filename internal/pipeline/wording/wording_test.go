@@ -187,11 +187,7 @@ func TestMessagesUseKeysOfFile(t *testing.T) {
 			rewritten[fmt.Sprintf("%q\n", text)] = true
 		}
 	}
-	parts := slices.Clone(outsidePipelines)
-	for pair := range slices.Chunk(loopPhrases, 2) {
-		parts = append(parts, pair[0])
-	}
-	for _, part := range parts {
+	for _, part := range outsidePipelines {
 		if !slices.ContainsFunc(found, func(m messages.Message) bool { return strings.Contains(m.File+m.Text, part) }) {
 			t.Errorf("no message has %q any more", part)
 		}
