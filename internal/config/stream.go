@@ -1,7 +1,9 @@
 package config
 
 import (
+	"cmp"
 	"regexp"
+	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -129,4 +131,15 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 		keys[i].Importance, keys[i].Group, keys[i].Rows = configdef.Low, "Common", configdef.RowsStay
 	}
 	return keys
+}
+
+// StepAlias returns the alias of the step that a pipeline runs in a connector with this name and config.
+func StepAlias(name string, config map[string]string) string {
+	return cmp.Or(config[StreamStep], FirstAlias(name))
+}
+
+// FirstAlias returns the alias in the name of a step's connector.
+func FirstAlias(name string) string {
+	parts := strings.Split(name, ".")
+	return parts[max(len(parts)-2, 0)]
 }

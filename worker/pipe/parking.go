@@ -33,6 +33,8 @@ type Parking struct {
 	rules  *contracts.Rules
 	// Steps must be set before the first message. It is nil if the task no longer has any.
 	Steps *Inline
+	// ownStep is the alias of the main step, if the task is that of a step's own connector.
+	ownStep string
 	// Apply may stand in for Steps. The task then waits for each call.
 	Apply ApplyFunc
 	// SourceMS, if set, is the source's time of the next messages. Their own timestamps are at most an hour old.

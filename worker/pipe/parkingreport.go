@@ -20,7 +20,7 @@ func (p *Parking) report() {
 	queues := p.log.Queues()
 	for _, q := range queues {
 		f := connectors.Finding{
-			Code: connectors.CodeStepFails, Table: q.Table, Message: describeQueue(q),
+			Code: connectors.CodeStepFails, Table: q.Table, Message: p.describe(q),
 		}
 		switch {
 		case q.Cause == "" && (q.Slow || catchingUp[q.Table]):
@@ -71,9 +71,10 @@ func describeRenamed(q *parked.Queue, fix string) (found []connectors.Finding) {
 	return found
 }
 
-func describeQueue(q *parked.Queue) string {
+func (p *Parking) describe(q *parked.Queue) string {
 	return describeFailure(&Outcome{
-		step: q.Step, table: cmp.Or(q.FailedTable, q.Table), Key: q.Row, Reason: q.Cause, code: q.Code, Busy: q.Busy,
+		step: cmp.Or(q.Step, p.ownStep), table: cmp.Or(q.FailedTable, q.Table),
+		Key: q.Row, Reason: q.Cause, code: q.Code, Busy: q.Busy,
 	})
 }
 

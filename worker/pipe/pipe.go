@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
@@ -236,6 +237,9 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 			return err
 		}
 		defer parking.Close()
+		if parking != nil && d.Pipeline != "" {
+			parking.ownStep = config.StepAlias(d.Connector, d.Config)
+		}
 	}
 	contracts, err := newContractBook(d)
 	if err != nil {

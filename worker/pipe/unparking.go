@@ -346,7 +346,7 @@ func (p *Parking) stopDrain(ctx context.Context, d *drain, failure *Outcome) err
 // targets of events do not get it.
 func (p *Parking) discard(q *parked.Queue, o *Outcome) {
 	p.noteFailure(q, o)
-	text := "A waiting change was skipped. " + describeQueue(q)
+	text := "A waiting change was skipped. " + p.describe(q)
 	p.Logger.Warn("the task skips a change that has waited for a step", "table", q.Table, "cause", q.Cause)
 	p.Progress.Dropped(1)
 	p.Progress.Notice(text)

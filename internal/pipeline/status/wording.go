@@ -6,8 +6,10 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/wording"
@@ -99,10 +101,16 @@ func messageOf(p *stored.Pipeline, m stored.Member, problem health.Problem) stri
 		return fmt.Sprintf("%s (task %d) %s", subject, problem.Task, problem.Predicate)
 	case problem.Predicate != "":
 		return subject + " " + problem.Predicate
-	case m.Role == api.RoleStep:
+	case m.Role == api.RoleStep && !namesItsStep(problem):
 		return subject + ": " + problem.Message
 	}
 	return problem.Message
+}
+
+// namesItsStep reports whether a problem is about changes that wait for a step. Its message names the step.
+func namesItsStep(problem health.Problem) bool {
+	waits := contracts.WaitsForStep(problem.Code) || problem.Code == connectors.CodeRowsParked
+	return problem.Kind == health.Finding && waits
 }
 
 // functionAdvice returns a further line for the fix of a failed step, or "" if the member runs no

@@ -204,13 +204,10 @@ func (m Member) TakesTransactions() bool {
 }
 
 // StepAlias returns the alias of a member that is a step.
-func (m Member) StepAlias() string { return cmp.Or(m.Config[config.StreamStep], m.FirstAlias()) }
+func (m Member) StepAlias() string { return config.StepAlias(m.Name, m.Config) }
 
 // FirstAlias returns the alias in a step connector's name.
-func (m Member) FirstAlias() string {
-	parts := strings.Split(m.Name, ".")
-	return parts[max(len(parts)-2, 0)]
-}
+func (m Member) FirstAlias() string { return config.FirstAlias(m.Name) }
 
 // HasHelpers reports whether the further tasks of a connector only help with loads.
 func (m Member) HasHelpers() bool {
