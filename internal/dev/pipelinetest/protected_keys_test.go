@@ -54,7 +54,7 @@ func TestProtectedKeys(t *testing.T) {
 	r.requireHeld("suspended rows of the table: 4")
 	keys := parkedKeys()
 	requireVerdict("o,secret-b", "rejected")
-	requireVerdict(`o,"secret-O'B, ""Jr"""`, "rejected")
+	requireVerdict(`org=o, who=secret-O'B\, "Jr"`, "rejected")
 	requireVerdict("o,secret-c", "absent")
 
 	dir := filepath.Join(t.TempDir(), "f")
@@ -82,7 +82,7 @@ func TestProtectedKeys(t *testing.T) {
 
 	r.write(`INSERT INTO acc VALUES ('o', 'secret-plain,"q"', NULL, 15)`)
 	r.requireHeld("The setting protect suspends the row org=o, who=(protected:")
-	requireVerdict(`o,"secret-plain,""q"""`, "rejected")
+	requireVerdict(`o,secret-plain\,"q"`, "rejected")
 	requireVerdict("o,secret-c", "waiting")
 	r.requireNoSecret()
 }
