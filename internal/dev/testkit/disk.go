@@ -4,6 +4,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+	"time"
 )
 
 // DiskSnapshot stops a private database server, copies its data and starts it again. The returned function rolls the
@@ -30,5 +31,10 @@ func DiskSnapshot(t testing.TB, kind string, options ...string) (restore func())
 		servers(up...)
 	}
 	whileDown("cp -a --sparse=always data snapshot")
-	return func() { whileDown("rm -r data && mv snapshot data") }
+	// A binlog records its creation in whole seconds. No real restore is as fast as this one can be.
+	nextSecond := time.Now().Truncate(time.Second).Add(time.Second)
+	return func() {
+		time.Sleep(time.Until(nextSecond))
+		whileDown("rm -r data && mv snapshot data")
+	}
 }
