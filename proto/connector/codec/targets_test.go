@@ -31,8 +31,9 @@ func TestEveryTableField(t *testing.T) {
 		s := &want.Surveyed
 		s.PartialOldRows, s.OldRowsFix, s.Unsampled, s.NoReload = false, "", false, false
 		for i := range want.Plan.Findings {
-			want.Plan.Findings[i].Source = ""     // only the worker sets it
-			want.Plan.Findings[i].Routine = false // only notes have it
+			want.Plan.Findings[i].Source = ""      // only the worker sets it
+			want.Plan.Findings[i].Routine = false  // only notes have it
+			want.Plan.Findings[i].PipelineFix = "" // connectors.Finding says that other programs lack it
 		}
 		want.Sample.Value = &record.ChangeEvent{Table: want.Surveyed.Table, After: record.Row{record.Int(1)}}
 
