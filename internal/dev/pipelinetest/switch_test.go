@@ -227,19 +227,17 @@ func TestSwitchComparesUnprovenTables(t *testing.T) {
 	t.Parallel()
 	servers := &switchServers{t: t}
 	old, moved := servers.source("postgres"), servers.target("postgres")
-	create := func(tables ...string) {
-		for _, name := range tables {
-			execute(t, old.db, strings.ReplaceAll("CREATE TABLE % (id int PRIMARY KEY, v text);"+
-				"INSERT INTO % VALUES (1, 'a'), (2, 'b')", "%", name))
-		}
+	for _, name := range []string{"altered", "emptied", "masked", "plain", "reloaded"} {
+		execute(t, old.db, strings.ReplaceAll("CREATE TABLE % (id int PRIMARY KEY, v text);"+
+			"INSERT INTO % VALUES (1, 'a'), (2, 'b')", "%", name))
 	}
-	create("altered", "emptied", "masked", "plain", "reloaded")
 	n := startNode(t)
 	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: "%s"}], targets: [{url: "%s"}],
 		steps: [{mapping: 'row.change("v", "*")', tables: [masked]}]}`, old.url(), moved.url()))
 	n.prints("cannot be reversed, because step 1 changes the rows", "cutover", "p", "--reverse")
 	n.ready("p", "--prepare")
-	create("later")
+	// With the columns of masked, the new table would be suspended.
+	execute(t, old.db, "CREATE TABLE later (id int PRIMARY KEY, n int); INSERT INTO later VALUES (1, 1)")
 	execute(t, old.db, "ALTER TABLE altered ADD w int DEFAULT 1; TRUNCATE emptied; UPDATE plain SET v='c' WHERE id=1")
 	output(t, n.pipeline("table", "reload", "p", "reloaded"))
 	n.wait("p")
@@ -312,6 +310,8 @@ func TestSwitchUnderPgbench(t *testing.T) {
 	script := strings.ReplaceAll(b.pgbench(from, "--show-script=tpcb-like"), "100000", strconv.Itoa(*switchRows))
 	check(t, os.WriteFile(b.script, []byte(script), 0o600))
 	b.pgbench(from, "--initialize", "--init-steps=dt")
+	// An idle session reports its writes up to 10 seconds late. They would then count as writes to a copy.
+	from.db.SetMaxIdleConns(0)
 	execute(t, from.db, fmt.Sprintf(`INSERT INTO pgbench_branches VALUES (1,0);
 		INSERT INTO pgbench_tellers SELECT generate_series(1,10),1,0;
 		INSERT INTO pgbench_accounts SELECT generate_series(1,%d),1,0,'';
