@@ -120,7 +120,7 @@ func (r *row) lookUp(ctx context.Context, steps []definition.Step) (passage trac
 			"The trace has searched Kafka for the key as given.")
 		return passage
 	}
-	r.sourceLabel = labelOf(r.key)
+	r.sourceLabel = r.key.String()
 	_, columns, _ := r.keyColumns()
 	where, keys, err := r.condition(columns)
 	var found *api.NodeMessage
