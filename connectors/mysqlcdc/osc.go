@@ -160,7 +160,8 @@ func (tr *tableTracker) noteSwaps(changes []tableChange) {
 			continue
 		}
 		next := slices.IndexFunc(changes, func(n tableChange) bool { return n.id == c.old && copied(n.old.name, n.id.name) })
-		if c.swap = next >= 0 || tr.isSentry(c.id); next >= 0 {
+		c.swap = next >= 0 || tr.isSentry(c.id)
+		if next >= 0 {
 			changes[next].swap = true
 		}
 	}

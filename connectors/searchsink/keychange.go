@@ -67,7 +67,8 @@ func (w *keyWatch) check(ctx context.Context, to route, src *record.Table) error
 		clear(w.current)
 		w.stored = nil
 	}
-	if w.current[to] = &now; now.Changed {
+	w.current[to] = &now
+	if now.Changed {
 		w.tc.SetFindings(name, connectors.Finding{
 			Code: connectors.CodeStaleRows, Action: connectors.ActionReload, Table: src.Database + "." + src.Name,
 			Message: fmt.Sprintf("The primary key of table %s.%s has changed to (%s), so index %s may keep outdated "+

@@ -109,7 +109,8 @@ func (t *task) sendAsText(ctx context.Context, writes []*write, refused []error)
 		wrapped := map[*write]bool{}
 		for _, w := range writes {
 			if indexes[w.index] == nil {
-				if indexes[w.index], err = t.server.readIndex(ctx, w.index); err != nil {
+				indexes[w.index], err = t.server.readIndex(ctx, w.index)
+				if err != nil {
 					return nil, err
 				}
 			}

@@ -34,7 +34,7 @@ func (sv *server) request(ctx context.Context, method, path string, body object,
 	return sv.client.call(ctx, method, path, text, out)
 }
 
-// patiently repeats what the server has too much load for.
+// patiently retries a request that fails with a retriable error, up to the configured number of times.
 func (sv *server) patiently(ctx context.Context, try func() error) error {
 	retry := backoff.Policy{Min: sv.v.Duration(keyBackoff), Max: max(sv.v.Duration(keyBackoff), time.Minute)}
 	for n := int64(0); ; n++ {

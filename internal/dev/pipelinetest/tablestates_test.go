@@ -133,7 +133,7 @@ func (r tableRun) suspendOrders() {
 	r.awaitState("orders", "streaming")
 }
 
-// requireOrdersListed checks what pipeline suspended says about a table that a copy has rejected.
+// requireOrdersListed checks that a table which a copy has rejected is listed, and cannot be skipped.
 func (r tableRun) requireOrdersListed() {
 	r.await("orders in the list", func() bool {
 		list, _ := r.pipeline("suspended", "list", "copy").Output()

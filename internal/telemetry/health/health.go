@@ -132,7 +132,7 @@ const (
 	WaitClose = "connector close"
 )
 
-// DescribeWait names what a task waits for, in a sentence about that task.
+// DescribeWait returns the cause of a task's wait, as part of a sentence about that task.
 func DescribeWait(wait string) string {
 	switch wait {
 	case WaitOpen:

@@ -89,7 +89,7 @@ func (f *file) declareNames() {
 	})
 }
 
-// pipelineForms has the fields of advice, findings and problems, with those that replace them in a pipeline.
+// pipelineForms maps a field with a text for connectors to the field with its text for pipelines.
 var pipelineForms = map[string]string{"Connector": "Pipeline", "Fix": "PipelineFix", "Message": "InPipeline"}
 
 func (f *file) messages(set *token.FileSet) (found []Message) {
