@@ -3,8 +3,13 @@ package mongocdc
 import (
 	"bytes"
 	"context"
+	"errors"
+	"sync"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/mongoclient"
@@ -12,10 +17,17 @@ import (
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
-// rowBatchBytes ends a batch of large documents.
-const rowBatchBytes = 4 << 20
+const (
+	// rowBatchBytes ends a batch of large documents.
+	rowBatchBytes = 4 << 20
+	// concurrentReads bounds the connections of ReadFirstRows.
+	concurrentReads = 16
+)
 
-var _ contract.RowOpener = (*source)(nil)
+var (
+	_ contract.RowOpener       = (*source)(nil)
+	_ contract.FirstRowsReader = rowReader{}
+)
 
 // OpenRows implements contract.RowOpener.
 func (*source) OpenRows(_ context.Context, config map[string]string) (contract.RowReader, error) {
@@ -36,14 +48,66 @@ func (r rowReader) ReadRows(ctx context.Context, s contract.Selection, each func
 		return err
 	}
 	defer mongoclient.Close(ctx, client)
+	return r.read(ctx, client, s, unorderedFind(s.BatchRows), func(batch []record.Record, _ int) error {
+		return each(batch)
+	})
+}
+
+// ReadFirstRows implements contract.FirstRowsReader. The server has no request for several collections,
+// so the reads run concurrently.
+func (r rowReader) ReadFirstRows(ctx context.Context, list []contract.Selection, each func(int, []record.Record),
+) error {
+	client, err := r.set.client.connect()
+	if err != nil {
+		return err
+	}
+	defer mongoclient.Close(ctx, client)
+	var mu sync.Mutex // guards: passed, and the calls of each
+	passed := 0
+	var running errgroup.Group
+	running.SetLimit(concurrentReads)
+	for at, s := range list {
+		running.Go(func() error {
+			records, size, err := r.readOneBatch(ctx, client, s)
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil && passed+size <= contract.FirstRowsBytes {
+				passed += size
+				each(at, records)
+			}
+			return err
+		})
+	}
+	return running.Wait()
+}
+
+// readOneBatch reads at most BatchRows documents. It fails if they are too large for one batch.
+func (r rowReader) readOneBatch(ctx context.Context, client *mongo.Client, s contract.Selection,
+) (records []record.Record, size int, err error) {
+	find := unorderedFind(s.BatchRows).SetLimit(int64(s.BatchRows))
+	err = r.read(ctx, client, s, find, func(batch []record.Record, batchSize int) error {
+		if batchSize >= rowBatchBytes {
+			return errors.New("the documents are too large for one batch")
+		}
+		records, size = batch, batchSize
+		return nil
+	})
+	return records, size, err
+}
+
+// read passes each batch with its size in bytes. each may keep the batch.
+func (r rowReader) read(ctx context.Context, client *mongo.Client, s contract.Selection,
+	find *options.FindOptionsBuilder, each func([]record.Record, int) error,
+) error {
 	c, shapes := split(s.Schema+"."+s.Table), newShapes(r.set)
-	cursor, err := client.Database(c.db).Collection(c.name).Find(ctx, filterOfKeys(s.Keys), unorderedFind(s.BatchRows))
+	cursor, err := client.Database(c.db).Collection(c.name).Find(ctx, filterOfKeys(s.Keys), find)
 	if err != nil {
 		return explain(err)
 	}
 	defer closeCursor(ctx, cursor)
 	var batch []record.Record
-	for size := 0; cursor.Next(ctx); {
+	size := 0
+	for cursor.Next(ctx) {
 		doc := bson.Raw(bytes.Clone(cursor.Current))
 		t, _, row, err := shapes.rows(&change{op: record.OpRead, coll: c, id: doc.Lookup("_id"), full: doc})
 		if err != nil {
@@ -54,7 +118,7 @@ func (r rowReader) ReadRows(ctx context.Context, s contract.Selection, each func
 			Value: &record.ChangeEvent{Table: t, Op: record.OpRead, After: row, Source: record.Source{Snapshot: true}},
 		})
 		if size += len(doc); len(batch) == s.BatchRows || size >= rowBatchBytes {
-			if err := each(batch); err != nil {
+			if err := each(batch, size); err != nil {
 				return err
 			}
 			batch, size = nil, 0
@@ -63,5 +127,5 @@ func (r rowReader) ReadRows(ctx context.Context, s contract.Selection, each func
 	if err := cursor.Err(); err != nil || len(batch) == 0 {
 		return explain(err)
 	}
-	return each(batch)
+	return each(batch, size)
 }

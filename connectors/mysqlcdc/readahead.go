@@ -2,6 +2,7 @@ package mysqlcdc
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
@@ -10,12 +11,8 @@ import (
 // The checks and lookups need a statement for each table. readAhead sends those of many tables in one
 // request, so that their time does not grow with the distance to the server.
 
-const (
-	// aheadMin is the number of statements from which on it pays to switch scripts on and off.
-	aheadMin = 8
-	// aheadMax keeps a request below the servers' smallest default of max_allowed_packet.
-	aheadMax = 2000
-)
+// aheadMin is the number of statements from which on it pays to switch scripts on and off.
+const aheadMin = 8
 
 // answer is the result of conn.query.
 type answer struct {
@@ -30,28 +27,54 @@ func (c *conn) readAhead(ctx context.Context, statements []string) (forget func(
 	if len(statements) < aheadMin {
 		return forget
 	}
+	c.ahead = map[string]answer{}
+	_ = c.runScript(ctx, statements, func(nth int, r *mysql.Result, err error) { // query reports a failure
+		c.ahead[statements[nth]] = answerOf(ctx, statements[nth], r, err)
+	})
+	return forget
+}
+
+var errNoScripts = errors.New("the server does not accept several statements in one request")
+
+// runScript sends statements together, and passes each result to receive, which closes it. After an
+// error of runScript itself, some statements have had no call.
+func (c *conn) runScript(ctx context.Context, statements []string, receive func(nth int, r *mysql.Result, err error),
+) (err error) {
+	if len(statements) == 0 {
+		return nil
+	}
 	defer c.guard(ctx)()
 	if !c.allowScripts(true) {
-		return forget
+		return errNoScripts
 	}
-	c.ahead = map[string]answer{}
-	for len(statements) > 0 {
-		some, done := statements[:min(len(statements), aheadMax)], 0
-		_, err := c.c.ExecuteMultiple(strings.Join(some, ";"), func(r *mysql.Result, err error) {
-			if done < len(some) {
-				c.ahead[some[done]] = answerOf(ctx, some[done], r, err)
+	for done := 0; done < len(statements) && err == nil; { // the server ends a script at its first error
+		end := done + scriptLength(statements[done:])
+		_, err = c.c.ExecuteMultiple(strings.Join(statements[done:end], ";"), func(r *mysql.Result, err error) {
+			if done < end {
+				receive(done, r, err)
 				done++
 			}
 		})
-		if err != nil {
-			break
-		}
-		statements = statements[done:] // the server ends a script at its first error
 	}
 	if !c.allowScripts(false) {
 		c.close() // no other statement may run in such a session
 	}
-	return forget
+	return err
+}
+
+// scriptBytes keeps a request below the servers' smallest default of max_allowed_packet.
+const scriptBytes = 1 << 20
+
+// scriptLength returns the number of the first statements that fit into one request, and at least 1.
+func scriptLength(statements []string) int {
+	size := 0
+	for n, s := range statements {
+		size += len(s) + 1
+		if size > scriptBytes {
+			return max(n, 1)
+		}
+	}
+	return len(statements)
 }
 
 // allowScripts sets whether a request may have several statements, and reports whether the server agrees.

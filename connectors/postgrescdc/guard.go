@@ -22,11 +22,15 @@ func definitionSQL(oid string) string {
 		"FROM pg_attribute WHERE attrelid=" + oid + " AND attnum>0 AND NOT attisdropped)"
 }
 
+// presentDefinition is definitionSQL for the table that has the reader's name now.
+func (r *reader) presentDefinition() string {
+	return definitionSQL(quoteText(r.id.quoted()) + "::regclass::oid")
+}
+
 // lock runs begin, takes the lock of a SELECT, and checks that the name still stands for the table that the reader has
 // looked up. LOCK TABLE would need more than column privileges.
 func (c *conn) lock(ctx context.Context, r *reader, begin string) error {
-	definition := definitionSQL(quoteText(r.id.quoted()) + "::regclass::oid")
-	row, err := c.one(ctx, begin+r.shape.keys.setPath+"SELECT FROM "+r.from+" LIMIT 0; SELECT "+definition)
+	row, err := c.one(ctx, begin+r.shape.keys.setPath+"SELECT FROM "+r.from+" LIMIT 0; SELECT "+r.presentDefinition())
 	if err != nil {
 		return changed(err)
 	}

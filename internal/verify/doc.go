@@ -15,7 +15,7 @@
 // results of masks and filters, so that checksums work behind them.
 //
 // The comparisons of several copies share their reads of the source (shared.go, package lockstep).
-// Those of many small tables share their round trips (glance.go), or run at once (Options.Once).
+// Those of many small tables share their round trips (glance.go).
 //
 // Package pairing finds the copy of each table, for connectorcheck (millrace verify table) and
 // pipelinecheck (millrace pipeline verify). All of them know connectors only through package

@@ -1,6 +1,8 @@
 package verify
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -22,6 +24,19 @@ func (d *database) glancePlace() func(table string) Place {
 	}
 }
 
+// glanceAt returns a report for each comparison that a glance has finished, and nil for the others.
+func glanceAt(t *testing.T, list []Options) []*Report {
+	reports := make([]*Report, len(list))
+	Glance(t.Context(), len(list), func(ctx context.Context, at int, glimpse *Glimpse) {
+		o := list[at]
+		o.Glance = glimpse
+		if report, err := New(o).Run(ctx); err == nil {
+			reports[at] = report
+		}
+	})
+	return reports
+}
+
 // A glance reports only equal tables. All others need their own comparison.
 func TestGlance(t *testing.T) {
 	const rows = "(1, 'a'), (2, ''), (3, NULL)"
@@ -41,9 +56,13 @@ func TestGlance(t *testing.T) {
 		{"extra_key", "(9, 'a')", "9", false},
 		{"last", rows, "", true},
 	}
-	for _, kinds := range [][2]string{{"mysql", "postgres"}, {"postgres", "mariadb"}} {
-		t.Run(kinds[0]+"-"+kinds[1], func(t *testing.T) {
-			source, copied := empty(t, kinds[0]), empty(t, kinds[1])
+	for _, route := range []struct {
+		source, copied string
+		// exact has the rows compared in place of their checksums.
+		exact bool
+	}{{"mysql", "postgres", false}, {"postgres", "mariadb", false}, {"postgres", "mariadb", true}} {
+		t.Run(fmt.Sprint(route.source, "-", route.copied, "-", route.exact), func(t *testing.T) {
+			source, copied := empty(t, route.source), empty(t, route.copied)
 			from, to := source.glancePlace(), copied.glancePlace()
 			var list []Options
 			for _, c := range cases {
@@ -53,15 +72,15 @@ func TestGlance(t *testing.T) {
 				if c.copied != "" {
 					copied.exec(create, insert+c.copied)
 				}
-				o := Options{Source: from(c.table), Copy: to(c.table), Small: true}
+				o := Options{Source: from(c.table), Copy: to(c.table), Exact: route.exact}
 				if c.key != "" {
 					id := &change.Field{Name: "id", Type: change.Integer, Value: []byte(c.key)}
 					o.Only = slices.Values([]change.Row{{id}})
 				}
 				list = append(list, o)
 			}
-			large := Options{Source: from("same"), Copy: to("same"), Small: true, ChunkRows: 2}
-			reports := Glance(t.Context(), append(list, large))
+			large := Options{Source: from("same"), Copy: to("same"), Exact: route.exact, ChunkRows: 2}
+			reports := glanceAt(t, append(list, large))
 			for i, c := range cases {
 				if got := reports[i]; (got != nil) != c.isEqual {
 					t.Errorf("table %s: got %+v", c.table, got)

@@ -320,7 +320,7 @@ func (p Place) value(ctx context.Context, q string) (text string, err error) {
 // querySQL runs a query on db, or takes its answer from the glance.
 func (p Place) querySQL(ctx context.Context, db querier, q contract.Query, each func([]sql.RawBytes)) error {
 	if p.glance != nil {
-		return p.glance.query(p, q, each)
+		return p.glance.querySQL(p, q, each)
 	}
 	args := make([]any, len(q.Args))
 	for i, arg := range q.Args {

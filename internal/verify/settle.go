@@ -116,8 +116,8 @@ func (m *mark) awaited(ctx context.Context, now time.Time) bool {
 
 // settle looks at the suspects that are due, and again until no more than most are left.
 func (c *Comparison) settle(ctx context.Context, most int) error {
-	if c.o.Once && len(c.suspects) > 0 {
-		return ErrDiffers
+	if c.o.Glance != nil && len(c.suspects) > 0 {
+		return errNoGlance
 	}
 	var shared *mark
 	for _, s := range c.suspects {

@@ -43,7 +43,7 @@ type Place struct {
 	Server string
 
 	// glance answers the queries in place of DB. It is nil outside Glance.
-	glance *glance
+	glance *answers
 }
 
 func (p Place) String() string {

@@ -54,8 +54,9 @@ type Options struct {
 	RowsBefore int64
 	// Small means that the table probably has fewer rows than a chunk.
 	Small bool
-	// Once makes Run fail with ErrDiffers instead of waiting for rows that differ, and repeats no read.
-	Once bool
+	// Glance answers all reads. Run then fails unless its first read, of less than a chunk, finds no
+	// difference. Optional.
+	Glance *Glimpse
 	// Exact has every row compared here, not by sums that the databases compute.
 	Exact bool
 	// After is the key to go on behind, as Report.UpTo had it.
@@ -160,14 +161,14 @@ func New(o Options) *Comparison {
 		o.KeepMissing, o.KeepExtra, o.KeepChanged = false, false, false
 		o.Format, o.Kept = Format{}, nil
 	}
+	if o.Glance != nil {
+		o = o.Glance.adapt(o)
+	}
 	return &Comparison{o: o, sums: !o.Exact, suspects: map[string]*suspect{}}
 }
 
 // Progress is how many rows are compared. It may be called from any goroutine.
 func (c *Comparison) Progress() int64 { return c.rows.Load() }
-
-// ErrDiffers is the error of a comparison with Options.Once. The rows may only be on their way.
-var ErrDiffers error = refusal{errors.New("the first read has found a difference")}
 
 // errEnough ends a comparison that has found as many differences as were asked for.
 var errEnough = errors.New("enough")
@@ -211,11 +212,11 @@ func (c *Comparison) Run(ctx context.Context) (*Report, error) {
 
 // walk finds the suspects.
 func (c *Comparison) walk(ctx context.Context) error {
-	if c.o.Source.glance != nil {
-		return c.glanceOnce(ctx)
-	}
 	if c.o.KeepChanged && c.sides[0].keys == 0 { // a changed row looks like a missing and an extra one
 		c.o.KeepMissing, c.o.KeepExtra = true, true
+	}
+	if c.o.Glance != nil {
+		return c.glanceOnce(ctx)
 	}
 	if done, err := c.compareOnly(ctx); done || err != nil {
 		return err
@@ -409,7 +410,7 @@ func (c *Comparison) pace(ctx context.Context, rows int) error {
 func (c *Comparison) patiently(ctx context.Context, step func() error) error {
 	for n := 0; ; n++ {
 		err := step()
-		if err == nil || ctx.Err() != nil || !passes(err) || n == 9 || c.o.Once {
+		if err == nil || ctx.Err() != nil || !passes(err) || n == 9 || c.o.Glance != nil {
 			return err
 		}
 		if err := (backoff.Policy{Min: 200 * time.Millisecond, Max: 30 * time.Second}).Wait(ctx, n); err != nil {

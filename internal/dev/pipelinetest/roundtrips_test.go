@@ -83,27 +83,31 @@ func TestRoundTrips(t *testing.T) {
 	}
 }
 
-// TestRoundTripsOfConcurrentComparisons counts the serial requests of comparisons that cannot send
-// their statements together. One table after the other takes about twice the limits.
-func TestRoundTripsOfConcurrentComparisons(t *testing.T) {
+// TestRoundTripsOfComparedRows counts the serial requests of comparisons that need the rows themselves,
+// because of a step or of the copy's kind. The limits leave no room for a request for each table.
+func TestRoundTripsOfComparedRows(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	const tables = 64
+	const tables = 200
 	for _, c := range []struct {
 		source, target, steps string
-		// perTable is the limit at the busier end.
-		perTable int
+		// atTarget is the limit at the target. Concurrent requests count once.
+		atTarget int
 	}{
-		{"postgres", "postgres", `{mapping: 'row.without("v")'}`, 12},
-		{"mariadb", "mariadb", `{mapping: 'row.id != 0'}`, 12},
-		{"postgres", "chdb", "", 3},
-		{"postgres", "mongodb", "", 8},
-		{"postgres", "opensearch", "", 6},
+		{"postgres", "postgres", `{mapping: 'row.without("v")'}`, tables},
+		{"mariadb", "mariadb", `{mapping: 'row.id != 0'}`, tables},
+		{"mysql", "chdb", `{mapping: 'row.id != 0'}`, tables},
+		{"postgres", "mongodb", "", 4 * tables},
+		{"postgres", "opensearch", "", 4 * tables},
 	} {
 		t.Run(c.target, func(t *testing.T) {
 			source := sourceServer(t, c.source)(t)
 			r := tableRun{startNode(t), source, newTarget(t, c.target, nil)}
-			for i := range tables {
+			count := tables
+			if c.steps == "" { // these targets create their tables slowly
+				count, c.atTarget = tables/4, c.atTarget/4
+			}
+			for i := range count {
 				r.write(fmt.Sprintf("CREATE TABLE t%d (id int PRIMARY KEY, v varchar(9))", i))
 				r.write(fmt.Sprintf("INSERT INTO t%d VALUES (1, 'a'), (2, 'b')", i))
 			}
@@ -115,30 +119,34 @@ func TestRoundTripsOfConcurrentComparisons(t *testing.T) {
 			r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], steps: [%s], targets: [{url: %q}], "+
 				"verify: {every: 'off'}}", from, c.steps, to))
 			r.wait("copy")
-			proxy := atTarget
-			if c.steps != "" { // steps read through the source's connector
-				proxy = atSource
+			limits := map[*distance.Proxy]int{atSource: tables, atTarget: c.atTarget}
+			for proxy := range limits {
+				proxy.SetDelay(20 * time.Millisecond)
+				proxy.Take()
 			}
-			proxy.SetDelay(20 * time.Millisecond)
-			proxy.Take()
 			output(t, r.pipeline("verify", "copy"))
-			got := proxy.Take()
-			proxy.SetDelay(0)
-			t.Logf("%d of %d round trips are serial", got.Serial, got.Total)
-			if most := c.perTable * tables; got.Serial > most {
-				t.Errorf("want at most %d; the requests begin with\n%s", most, strings.Join(got.Samples, "\n"))
+			for proxy, most := range limits {
+				got := proxy.Take()
+				proxy.SetDelay(0)
+				t.Logf("%d of %d round trips are serial (source: %t)", got.Serial, got.Total, proxy == atSource)
+				if got.Serial > most {
+					t.Errorf("want at most %d; the requests begin with\n%s", most, strings.Join(got.Samples, "\n"))
+				}
 			}
 
-			// The estimate of t8 becomes wrong, the source refuses most readers, and the copy of t7 differs.
-			if source.isPostgres() {
-				r.write("INSERT INTO t8 SELECT g, 'a' FROM generate_series(3, 900) g")
-				r.wait("copy")
-				admin, _ := testkit.PostgreSQL(t).Database(t)
-				execute(t, admin, "ALTER ROLE "+source.user+" CONNECTION LIMIT 8")
+			// The estimates of t8 and t9 become wrong, and the copies of t7 and t9 differ.
+			for _, table := range []string{"t8", "t9"} {
+				var rows []string
+				for id := 3; id <= 1500; id++ {
+					rows = append(rows, fmt.Sprintf("(%d, 'a')", id))
+				}
+				r.write("INSERT INTO " + table + " VALUES " + strings.Join(rows, ","))
 			}
+			r.wait("copy")
+			deleteOneRow(t, r.tg, "t9")
 			deleteOneRow(t, r.tg, "t7")
 			report, err := r.pipeline("verify", "copy").CombinedOutput()
-			if text := string(report); err == nil || strings.Count(text, "1 missing") != 1 ||
+			if text := string(report); err == nil || strings.Count(text, "1 missing") != 2 ||
 				strings.Contains(text, "not compared") {
 				t.Errorf("after a delete in the copy, the comparison gives %v:\n%s", err, report)
 			}

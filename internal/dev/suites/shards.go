@@ -281,7 +281,7 @@ var pipelineShards = []suite{
 				TestRecentChangesAreChecked TestRecentDocumentsAreChecked TestComparisonResumes TestIdleCost
 				TestCheckOfTargetOnlyReads TestWorkerWithLabelsCompares TestWorkerProbesWithoutTheLeadersAccess
 				TestSweepMovesBetweenWorkers TestUsersRepairOutlivesItsWorker TestRoundTrips
-				TestRoundTripsOfConcurrentComparisons TestRecentChangesOfManyTables`,
+				TestRoundTripsOfComparedRows TestRecentChangesOfManyTables`,
 		},
 	},
 	{

@@ -23,6 +23,18 @@ type RowReader interface {
 	Close()
 }
 
+// FirstRowsReader is a RowReader that reads many small tables faster together than one by one.
+type FirstRowsReader interface {
+	RowReader
+	// ReadFirstRows reads at most BatchRows rows of each selection, in any order, and passes them to each
+	// with the selection's index. each may keep the records, and is not called concurrently. It is not
+	// called for a selection that fails or is too large, and may have been called despite an error.
+	ReadFirstRows(ctx context.Context, list []Selection, each func(at int, records []record.Record)) error
+}
+
+// FirstRowsBytes is about the most that one call of ReadFirstRows passes on.
+const FirstRowsBytes = 32 << 20
+
 // Selection names rows of a source.
 type Selection struct {
 	Schema, Table string

@@ -230,6 +230,18 @@ func (c *comparison) explore(ctx context.Context, t *table, sel selection) error
 	return err
 }
 
+// SampleRows estimates the rows that the next comparison of a schema.table reads only to learn the
+// columns of its results.
+func (r *Route) SampleRows(ctx context.Context, name string) int64 {
+	if x := r.results[name]; x != nil && x.columns != nil || !r.Examine(ctx, name).runs {
+		return 0
+	}
+	if rows := r.tables[name].Rows; rows >= 0 {
+		return min(rows, probeRows)
+	}
+	return probeRows
+}
+
 // describe returns the results as far as they are known.
 func (c *comparison) describe(ctx context.Context, name string) (*verify.Derived, error) {
 	r, x := c.route, c.result

@@ -24,10 +24,8 @@ type Limits struct {
 	runs bool
 }
 
-// IsPlain reports whether no step applies to the table.
-func (l Limits) IsPlain() bool {
-	return !l.runs && l.Function == "" && l.Doubt == "" && len(l.Unchecked) == 0
-}
+// Runs reports whether the comparison passes the table's rows through a step.
+func (l Limits) Runs() bool { return l.runs }
 
 func (l *Limits) doubt(s *step, more string) {
 	if l.Doubt == "" {

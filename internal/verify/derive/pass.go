@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/internal/verify/lockstep"
+	"github.com/millrace/millrace/internal/verify/pairing"
 )
 
 // batchRows and batchBytes bound the rows that pass a step together.
@@ -85,8 +86,15 @@ func (p *pass) close() {
 	}
 }
 
+func (e *Engine) openRows(ctx context.Context, source *pairing.End) (contract.RowReader, error) {
+	if e.OpenRows != nil {
+		return e.OpenRows(ctx, source)
+	}
+	return source.OpenRows(ctx)
+}
+
 func (r *Route) closeReader() {
-	if r.reader != nil && !r.keepsReader {
+	if r.reader != nil {
 		r.reader.Close()
 		r.reader = nil
 	}
@@ -113,7 +121,7 @@ var errLimit = errors.New("the read has reached its limit")
 
 func (p *pass) readSource(ctx context.Context, t *table, sel selection, out emit) (cut bool, err error) {
 	if p.reader == nil {
-		reader, err := p.source.OpenRows(ctx)
+		reader, err := p.engine.openRows(ctx, p.source)
 		if err != nil {
 			return false, err
 		}

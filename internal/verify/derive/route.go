@@ -54,6 +54,8 @@ type Engine struct {
 	// Pace and Share are as in verify.Options.
 	Pace  func(ctx context.Context, rows int) error
 	Share *lockstep.Member
+	// OpenRows replaces the method of a source. Optional.
+	OpenRows func(context.Context, *pairing.End) (contract.RowReader, error)
 	// Preview also runs the steps that are not deterministic.
 	Preview bool
 	// KeysOnly means that only the first rows of a table are read to learn about its results.
@@ -115,8 +117,6 @@ type Route struct {
 	results map[string]*result
 	// reader is open during a comparison or a preview.
 	reader contract.RowReader
-	// keepsReader means that reader stays open for the next comparison.
-	keepsReader bool
 }
 
 // table is a table of the source, or the table of a sum.

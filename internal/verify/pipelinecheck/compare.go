@@ -394,8 +394,10 @@ func (s *session) optionsFor(of *pair, p *pairing.Pair, plan columnPlan) verify.
 		// The switch compares the rows that change during a preparation.
 		o.SkipMoving = s.changes != nil && !s.quiet && !s.keysOnly
 	}
-	o.ChunkRows, o.Pace, o.Share = cmp.Or(s.glanceChunk, s.chunkRows()), s.pace, s.share
-	o.Once = s.glanceChunk > 0
+	o.ChunkRows, o.Pace, o.Share = s.chunkRows(), s.pace, s.share
+	if s.glance != nil {
+		o.ChunkRows, o.Glance = s.glance.chunkRows, s.glance.glimpse
+	}
 	o.Small = p.Table.Rows >= 0 && p.Table.Rows <= smallRows
 	return o
 }
@@ -407,9 +409,6 @@ func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan col
 	defer abort(nil)
 	o := s.optionsFor(a.pair, p, plan)
 	if nameOf(p.Table) == a.pair.id.table {
-		if r, err := a.takeGlance(ctx, o); r != nil {
-			return r, err
-		}
 		s.keepCheckpoints(a, &o)
 	}
 	o.Mark = func(context.Context) (func(context.Context) (bool, error), error) {

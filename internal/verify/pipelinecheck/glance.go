@@ -4,10 +4,15 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"slices"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/verify"
+	"github.com/millrace/millrace/internal/verify/contract"
+	"github.com/millrace/millrace/internal/verify/pairing"
 )
 
 const (
@@ -15,116 +20,150 @@ const (
 	// differing tables twice. glanceTablesMax limits the tables of one glance.
 	glanceTablesMin = 4
 	glanceTablesMax = 1000
+	// requestWeight is the number of tables for which one with requests of its own counts. These
+	// requests run concurrently, and must end within the glance's timeout.
+	requestWeight = 5
 	// spareRows lets a table be larger than twice its estimate. A glance reads no more of it.
 	spareRows = 100
-	// unpacedGlanceRows replaces chunkRows where no rate applies.
+	// unpacedGlanceRows replaces chunkRows where no rate applies. A row that the glance keeps in memory
+	// then counts keptRowWeight times as much as one that a server adds to a checksum.
 	unpacedGlanceRows = 200_000
+	keptRowWeight     = 10
 )
 
 // glanced is the result of a glance at a pair.
 type glanced struct {
-	// report is nil unless the pair was equal at asOfUnixMS.
-	report     *verify.Report
-	asOfUnixMS int64
-	// attempt replaces both after a concurrent glance. It is nil unless that has found no difference.
+	// attempt is nil unless the glance has found no difference.
 	attempt *attempt
+	// sampleRows counts the rows that it has read beside the compared ones.
+	sampleRows int64
 }
 
-func (g *glanced) hasResult() bool { return g != nil && (g.report != nil || g.attempt != nil) }
+func (g *glanced) hasResult() bool { return g != nil && g.attempt != nil }
 
-// glanceKind is the way in which a glance reads a pair.
-type glanceKind int
+// glanceState belongs to the session's copy that runs the comparisons of a glance.
+type glanceState struct {
+	// glimpse and chunkRows are those of the present comparison.
+	glimpse   *verify.Glimpse
+	chunkRows int
+	copies    map[tableID]copyState
+}
 
-const (
-	noGlance glanceKind = iota
-	// joinedGlance sends the statements of all tables together.
-	joinedGlance
-	// concurrentReads runs several comparisons at once (concurrent.go).
-	concurrentReads
-)
+// copyState calls read only in the first round of a glance, because it may ask the leader. g may be nil.
+func (g *glanceState) copyState(id tableID, read func() copyState) copyState {
+	if g == nil {
+		return read()
+	}
+	if _, isKnown := g.copies[id]; !isKnown {
+		g.copies[id] = read()
+	}
+	return g.copies[id]
+}
 
 // glanceAhead compares the next small tables together, unless that has been tried for the first one.
-// Their estimated rows fit into one chunk. The comparison of each pair then takes its result.
+// The comparison of each pair then takes its result.
 func (s *session) glanceAhead(ctx context.Context, upcoming []*pair) {
-	_, kind := s.planGlance(ctx, upcoming[0])
-	if kind == noGlance {
+	if !s.suitsGlance(upcoming[0]) {
 		return
 	}
-	budget := int64(unpacedGlanceRows)
-	if s.rowsPerSecond > 0 {
-		budget = int64(s.chunkRows())
-	}
-	var chosen []*pair
-	for _, p := range upcoming[:min(len(upcoming), glanceTablesMax)] {
-		rows, own := s.planGlance(ctx, p)
-		if own != kind {
-			continue
-		}
-		if budget -= rows; budget < 0 {
-			break
-		}
-		chosen = append(chosen, p)
-	}
-	least, glance := glanceTablesMin, s.glanceJoined
-	if kind == concurrentReads {
-		least, glance = 2*tablesPerReader, s.glanceConcurrently
-	}
-	if len(chosen) < least || !s.awaitSweep(ctx, chosen[0]) {
+	chosen := s.chooseForGlance(ctx, upcoming)
+	if len(chosen) < glanceTablesMin || !s.awaitSweep(ctx, chosen[0]) {
 		return
 	}
 	s.announce("comparing small tables")
-	glance(ctx, chosen)
+	s.glanceAt(ctx, chosen)
 	if !s.keysOnly {
 		probeAhead(ctx, where(chosen, func(p *pair) bool { return p.glanced.hasResult() }))
 	}
 }
 
-func (s *session) glanceJoined(ctx context.Context, pairs []*pair) {
-	asOf, options := s.cluster.now().UnixMilli(), make([]verify.Options, len(pairs))
-	for i, p := range pairs {
-		options[i] = s.optionsFor(p, p.Pair, s.planColumns(ctx, p, p.id.table))
-		options[i].ChunkRows = int(2*max(0, p.rows()) + spareRows)
+// chooseForGlance returns the first suitable pairs whose estimated rows fit into one chunk.
+func (s *session) chooseForGlance(ctx context.Context, upcoming []*pair) (chosen []*pair) {
+	tablesLeft, rowsLeft := glanceTablesMax, int64(unpacedGlanceRows)
+	if s.rowsPerSecond > 0 {
+		rowsLeft = int64(s.chunkRows())
 	}
-	for i, report := range verify.Glance(ctx, options) {
-		pairs[i].glanced = &glanced{report: report, asOfUnixMS: asOf}
-	}
-}
-
-// planGlance says how a glance can read a pair that has had none, and estimates its rows.
-func (s *session) planGlance(ctx context.Context, p *pair) (rows int64, kind glanceKind) {
-	if p.err != nil || p.glanced != nil || s.repaired != nil {
-		return 0, noGlance
-	}
-	rows, isSmall := s.smallRowsOf(p)
-	if !isSmall || s.resumeFrom(p) != nil {
-		return 0, noGlance
-	}
-	switch _, obstacle := s.obstacle(p); {
-	case obstacle != nil:
-		return 0, noGlance
-	case p.Source.CanGlance() && p.Copy.CanGlance() && p.route.Examine(ctx, p.id.table).IsPlain():
-		return rows, joinedGlance
-	case p.canReadConcurrently():
-		p.route.Examine(ctx, p.id.table) // the session starts the functions, so that they outlast the readers
-		return rows, concurrentReads
-	}
-	return 0, noGlance
-}
-
-// smallRowsOf estimates the rows of a pair's comparison, with those of the tables that its steps read.
-func (s *session) smallRowsOf(p *pair) (rows int64, isSmall bool) {
-	rows, isSmall = p.rows(), p.rows() >= 0 && p.rows() <= smallRows
-	if c := s.changes[p.id]; c.only() != nil {
-		rows, isSmall = int64(len(c.keys)), len(c.keys) <= verify.GlanceKeys
-	} else if s.keysOnly {
-		return 0, false
-	}
-	for _, t := range p.sources {
-		if nameOf(t) != p.id.table {
-			rows += max(0, t.Rows)
+	for _, p := range upcoming[:min(len(upcoming), glanceTablesMax)] {
+		if !s.suitsGlance(p) {
+			continue
 		}
+		rows, _ := s.smallRowsOf(p)
+		rows += p.route.SampleRows(ctx, p.id.table)
+		isSQL := p.Source.DB != nil && p.Copy.DB != nil
+		if s.rowsPerSecond == 0 && (!isSQL || p.route.Examine(ctx, p.id.table).Runs()) {
+			rows *= keptRowWeight
+		}
+		rowsLeft -= rows
+		if isSQL {
+			tablesLeft--
+		} else {
+			tablesLeft -= requestWeight
+		}
+		if rowsLeft < 0 || tablesLeft < 0 {
+			break
+		}
+		chosen = append(chosen, p)
 	}
-	return rows, isSmall
+	return chosen
+}
+
+// glanceAt sets glanced for all pairs.
+func (s *session) glanceAt(ctx context.Context, pairs []*pair) {
+	own, asOf := *s, s.cluster.now().UnixMilli()
+	own.glance = &glanceState{copies: map[tableID]copyState{}}
+	own.checkpoints, own.step = nil, func(func() string) {}
+	for _, p := range pairs {
+		p.glanced = &glanced{sampleRows: p.route.SampleRows(ctx, p.id.table)}
+		engine := s.engineOf(p.sink)
+		engine.RowsPerSecond, engine.Share, engine.OpenRows = 0, nil, own.glance.openRows
+	}
+	defer func() {
+		for _, p := range pairs {
+			s.engineOf(p.sink).OpenRows = nil
+		}
+	}()
+	verify.Glance(ctx, len(pairs), func(ctx context.Context, at int, glimpse *verify.Glimpse) {
+		p := pairs[at]
+		rows, _ := s.smallRowsOf(p)
+		own.glance.glimpse, own.glance.chunkRows = glimpse, int(2*rows+spareRows)
+		a := own.newAttempt(p)
+		a.AsOfUnixMS = asOf
+		own.compareCopy(ctx, &a, p.Pair)
+		if a.Result == api.ProofEqual || a.Result == api.ProofPartial {
+			a.work = nil // it has only the glance's answers
+			p.glanced.attempt = &a
+		}
+	})
+}
+
+// openRows implements derive.Engine.OpenRows.
+func (g *glanceState) openRows(_ context.Context, source *pairing.End) (contract.RowReader, error) {
+	return g.glimpse.RowsOf(source, g.chunkRows), nil
+}
+
+// suitsGlance reports whether a pair has had no glance, and all its reads are small.
+func (s *session) suitsGlance(p *pair) bool {
+	if p.err != nil || p.glanced != nil || s.repaired != nil {
+		return false
+	}
+	if _, isSmall := s.smallRowsOf(p); !isSmall || s.resumeFrom(p) != nil {
+		return false
+	}
+	if _, obstacle := s.obstacle(p); obstacle != nil {
+		return false
+	}
+	readsOtherTables := slices.ContainsFunc(p.sources, func(t connectors.SurveyedTable) bool {
+		return nameOf(t) != p.id.table
+	})
+	return !readsOtherTables && p.Source.CanGlance() && p.Copy.CanGlance()
+}
+
+// smallRowsOf estimates the rows of a pair's comparison.
+func (s *session) smallRowsOf(p *pair) (rows int64, isSmall bool) {
+	if c := s.changes[p.id]; c.only() != nil {
+		return int64(len(c.keys)), len(c.keys) <= verify.GlanceKeys
+	}
+	return p.rows(), !s.keysOnly && p.rows() >= 0 && p.rows() <= smallRows
 }
 
 // awaitSweep waits while the leader holds a sweep up. The comparisons ask for their rows later.
@@ -136,16 +175,20 @@ func (s *session) awaitSweep(ctx context.Context, p *pair) (mayRead bool) {
 	return (&meter{sweep: s.sweep, pair: p, withdraw: func() {}}).await(ctx) == nil
 }
 
-// takeGlance returns the report of a glance in place of a comparison with these options, or nil.
-// It counts the rows against the rate.
-func (a *attempt) takeGlance(ctx context.Context, o verify.Options) (*verify.Report, error) {
-	g := a.pair.glanced
-	if g == nil || g.report == nil || o.Source.Derived != nil || g.report.Limited != (o.Only != nil) {
-		return nil, nil
+// takeAttempt returns the result of a glance at a pair, or nil. It counts the rows against the rate.
+func (s *session) takeAttempt(ctx context.Context, p *pair) *attempt {
+	if !p.glanced.hasResult() {
+		return nil
 	}
-	report := g.report
-	g.report, a.AsOfUnixMS = nil, min(a.AsOfUnixMS, g.asOfUnixMS)
-	return report, payForRows(ctx, o.Pace, o.RowsPerSecond, report.Rows)
+	a := p.glanced.attempt
+	p.glanced.attempt = nil
+	hasNewInput := len(p.inputs()) > len(p.sources) // a function has sent rows of another table here
+	if hasNewInput || a.OnlyChanges != (s.changes[p.id].only() != nil) {
+		return nil
+	}
+	// It fails only when ctx ends, which the callers check.
+	_ = payForRows(ctx, s.pace, s.rowsPerSecond, a.Rows+p.glanced.sampleRows)
+	return a
 }
 
 // payForRows waits as long as the read of some rows would have. pace may be nil.

@@ -100,11 +100,13 @@ func copyOf(p *stored.Pipeline, id tableID) control.ID {
 // control returns the controller's state of a copy, and whether the loads of its target have stalled.
 // A stalled load may never end, so comparisons do not wait for it.
 func (s *session) control(id tableID) (state control.Copy, isStalled bool) {
-	name := copyOf(s.pipeline, id)
-	found := readCopy(s.supervisor, name)
-	if l := s.cluster.leader; l != nil {
-		found = callCopy.AskOrClose(l, name)
-	}
+	found := s.glance.copyState(id, func() copyState {
+		name := copyOf(s.pipeline, id)
+		if l := s.cluster.leader; l != nil {
+			return callCopy.AskOrClose(l, name)
+		}
+		return readCopy(s.supervisor, name)
+	})
 	return found.Copy, found.IsStalled
 }
 

@@ -58,8 +58,8 @@ type session struct {
 	// share and pace are those of verify.Options. Only the session's copy for one comparison has them.
 	share *lockstep.Member
 	pace  func(ctx context.Context, rows int) error
-	// glanceChunk is the size of a chunk in a concurrent glance, and otherwise 0.
-	glanceChunk int
+	// glance is set only in the session's copy for a glance.
+	glance *glanceState
 	// engine runs the steps of a preview. For comparisons, each target gets a copy.
 	engine derive.Engine
 	// step tells a user about the present work. Any goroutine may call its argument.
@@ -76,8 +76,6 @@ type end struct {
 	// engine and recent serve the comparisons of a target's copies. They are nil before their first use.
 	engine *derive.Engine
 	recent *Cluster
-	// refusesReaders means that concurrent comparisons of the target's copies have failed.
-	refusesReaders bool
 }
 
 // pair is a source table with one of its copies.

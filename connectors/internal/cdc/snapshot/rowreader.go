@@ -59,11 +59,31 @@ func (r *RowReader[K, P, T]) lookUp(ctx context.Context, id K) (t *Table[T], err
 	if t == nil {
 		return nil, fmt.Errorf("the source has no table %s", id)
 	}
+	r.remember(id, t)
+	return t, nil
+}
+
+func (r *RowReader[K, P, T]) remember(id K, t *Table[T]) {
 	if r.tables == nil {
 		r.tables = map[K]*Table[T]{}
 	}
 	r.tables[id] = t
-	return t, nil
+}
+
+// extenderOf returns a function that adds the connector's own columns to the next records of one read.
+func (r *RowReader[K, P, T]) extenderOf(t *Table[T]) (func(*cdc.Batch, []record.Record), error) {
+	extended, err := r.Extension.Table(t.Shape)
+	var number int64
+	return func(b *cdc.Batch, records []record.Record) {
+		for i := 0; extended != t.Shape && i < len(records); i++ {
+			added := shardOf(r.Extension, b, &records[i])
+			number++
+			if r.Extension.Numbered(t.Shape) {
+				added = append(added, record.Int(number))
+			}
+			addColumns(b, &records[i], extended, added)
+		}
+	}, err
 }
 
 // ReadRows implements contract.RowReader.
@@ -73,20 +93,13 @@ func (r *RowReader[K, P, T]) ReadRows(ctx context.Context, s contract.Selection,
 	if err != nil {
 		return err
 	}
-	extended, err := r.Extension.Table(t.Shape)
+	extend, err := r.extenderOf(t)
 	if err != nil {
 		return err
 	}
-	var number int64
 	pass := func(b *cdc.Batch) error {
 		defer b.Release()
-		for i := 0; extended != t.Shape && i < len(b.Records); i++ {
-			added := shardOf(r.Extension, b, &b.Records[i])
-			if number++; r.Extension.Numbered(t.Shape) {
-				added = append(added, record.Int(number))
-			}
-			addColumns(b, &b.Records[i], extended, added)
-		}
+		extend(b, b.Records)
 		for records := range slices.Chunk(b.Records, s.BatchRows) {
 			if err := each(records); err != nil {
 				return err
