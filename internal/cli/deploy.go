@@ -90,7 +90,7 @@ func functionDeployCommand(c *client) *cobra.Command {
 	f.StringSliceVar(&d.renames, "accept-rename", nil,
 		"New name at the source, TABLE or TABLE.COLUMN, that hides nothing from the function's masks; * accepts all.")
 	f.StringSliceVar(&d.columns, "columns", nil,
-		"Columns that the function reads or masks. A pipeline holds a table if one of them changes.")
+		"Columns that the function reads or masks. A table is suspended if one of them changes.")
 	f.StringVar(&d.file, "file", "", "Single file with the function's code. Without --command, the file itself is executed.")
 	f.StringArrayVar(&d.addresses, "address", nil, "Address of a running function, host:port; several addresses share the work.")
 	f.BoolVar(&d.tls, "tls", false, "Use TLS for --address.")

@@ -172,7 +172,7 @@ func TestHeldTablesContinue(t *testing.T) {
 	r.write("ALTER TABLE users DROP phone", "INSERT INTO users VALUES (5, 'secret-7', false)")
 	r.requireHeld("the table lacks column phone", "millrace pipeline accept p public.users")
 	r.accept("users")
-	r.requireRefusal("No step of pipeline p holds", "accept", "p", "users")
+	r.requireRefusal("No step of pipeline p has suspended", "accept", "p", "users")
 	r.copied.expect(t, "SELECT string_agg(id || mail, ' ' ORDER BY id) FROM users", "1*** 3*** 4*** 5***")
 	r.requireNoSecret()
 }

@@ -29,7 +29,7 @@ func (s *Operator) Accept(ctx context.Context, name string, in api.Acceptance) (
 		}
 		table, err := resolveTable(in.Table, holds.Tables())
 		if fault.KindOf(err) == fault.NotFound {
-			return fault.New(fault.NotFound, "No step of pipeline %s holds a table %s; see %s", name, in.Table,
+			return fault.New(fault.NotFound, "No step of pipeline %s has suspended a table %s; see %s", name, in.Table,
 				shell.Command("millrace pipeline status", name))
 		} else if err != nil {
 			return err
