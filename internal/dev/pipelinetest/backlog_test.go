@@ -165,3 +165,37 @@ func TestLoadWaitsForATarget(t *testing.T) {
 		})
 	}
 }
+
+// The target needs minutes for the table notes. A change of another table must not wait for that.
+func TestChangesOvertakeAReload(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	const rows = 150_000
+	source, n := sourceServer(t, "mariadb")(t), startNode(t)
+	tg := newTarget(t, "postgres", source)
+	execute(t, source.db, "CREATE TABLE notes (id int PRIMARY KEY, note text)")
+	execute(t, source.db, "CREATE TABLE other (id int PRIMARY KEY)")
+	fillNotes(t, source, "notes", 1, rows)
+	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], targets: [{url: %q}], verify: {every: "off"}}`,
+		source.url(), tg.url))
+	n.wait("p")
+
+	// The index slows each write of a row, and the changed notes show the progress of the reload.
+	slow := func(seconds string) {
+		execute(t, tg.sql.db, "CREATE OR REPLACE FUNCTION public.slow(int, text) RETURNS bool IMMUTABLE "+
+			"LANGUAGE plpgsql AS 'BEGIN RETURN $1 % 20 <> 0 OR pg_sleep("+seconds+") IS NOT NULL; END'")
+	}
+	slow("0")
+	execute(t, tg.sql.db, "UPDATE notes SET note = 'stale'; CREATE INDEX ON notes (public.slow(id, note))")
+	slow("0.02")
+	output(t, n.pipeline("table", "reload", "p", "notes"))
+	n.awaitBacklog("the reload", func(b api.PipelineBacklog) bool { return b.Loading && b.Limit == api.LimitTarget })
+
+	execute(t, source.db, "INSERT INTO other VALUES (1)")
+	awaitRows(t, tg.sql, "SELECT id FROM other", "1")
+	if stale := countRows(t, tg.sql, "notes WHERE note = 'stale'"); stale < rows/2 {
+		t.Errorf("the change has waited until only %d of %d rows were left", stale, rows)
+	}
+	slow("0")
+	n.requireEqual("p", source, tg)
+}
