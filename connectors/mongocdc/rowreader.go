@@ -55,30 +55,38 @@ func (r rowReader) ReadRows(ctx context.Context, s contract.Selection, each func
 
 // ReadFirstRows implements contract.FirstRowsReader. The server has no request for several collections,
 // so the reads run concurrently.
-func (r rowReader) ReadFirstRows(ctx context.Context, list []contract.Selection, each func(int, []record.Record),
-) error {
+func (r rowReader) ReadFirstRows(ctx context.Context, list []contract.Selection, bytesMax int,
+	each func(int, []record.Record),
+) (passed int, err error) {
 	client, err := r.set.client.connect()
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer mongoclient.Close(ctx, client)
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
 	var mu sync.Mutex // guards: passed, and the calls of each
-	passed := 0
 	var running errgroup.Group
 	running.SetLimit(concurrentReads)
 	for at, s := range list {
 		running.Go(func() error {
-			records, size, err := r.readOneBatch(ctx, client, s)
+			records, size, err := r.readOneBatch(reading, client, s)
+			if err != nil {
+				return err
+			}
 			mu.Lock()
 			defer mu.Unlock()
-			if err == nil && passed+size <= contract.FirstRowsBytes {
-				passed += size
-				each(at, records)
+			if passed+size > bytesMax {
+				stop()
+				return nil
 			}
-			return err
+			passed += size
+			each(at, records)
+			return nil
 		})
 	}
-	return running.Wait()
+	err = running.Wait()
+	return passed, err
 }
 
 // readOneBatch reads at most BatchRows documents. It fails if they are too large for one batch.

@@ -37,6 +37,8 @@ func (c *snapshotConn) ReadScript(ctx context.Context, reads []snapshot.TableRea
 	}); err != nil {
 		return err
 	}
+	ctx, abort := context.WithCancel(ctx)
+	defer abort()
 	src := readAt(logPos{})
 	return c.runScript(ctx, smallSelects, func(nth int, r *mysql.Result, err error) {
 		if err != nil {
@@ -45,7 +47,11 @@ func (c *snapshotConn) ReadScript(ctx context.Context, reads []snapshot.TableRea
 		defer r.Close()
 		at := smallPlaces[nth]
 		for _, vals := range r.Values {
-			out.Add(func(b *cdc.Batch) error { return reads[at].Of.row(vals, b, &src) })
+			if out.Add(func(b *cdc.Batch) error { return reads[at].Of.row(vals, b, &src) }) != nil {
+				out.Discard()
+				abort()
+				return
+			}
 		}
 		out.Keep(at)
 	})

@@ -1,6 +1,7 @@
 package postgrescdc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -12,13 +13,16 @@ import (
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 )
 
+// refusalsMax bounds the requests of ReadScript, because each repeats all remaining statements.
+const refusalsMax = 16
+
 var _ snapshot.ScriptReader[*reader] = (*snapshotConn)(nil)
 
 // ReadScript implements snapshot.ScriptReader. Each read has its own transaction, which frees its lock.
 func (c *snapshotConn) ReadScript(ctx context.Context, reads []snapshot.TableRead[*reader], out *snapshot.ScriptRows,
 ) error {
 	from, err := c.chunkConn(ctx)
-	for next := 0; err == nil && next < len(reads); {
+	for next, refusals := 0, 0; err == nil && next < len(reads) && refusals < refusalsMax; refusals++ {
 		next, err = from.runReads(ctx, reads, next, out)
 		if _, isRefused := errors.AsType[*pgconn.PgError](err); isRefused { // the server ends a script at an error
 			out.Discard()
@@ -41,49 +45,52 @@ func (c *conn) runReads(ctx context.Context, reads []snapshot.TableRead[*reader]
 		script.WriteString("SELECT " + r.presentDefinition() + "; COMMIT;")
 	}
 	results := c.c.Exec(ctx, script.String())
-	for next < len(reads) {
-		definition, isComplete := receiveRead(results, reads[next].Of, out)
-		if !isComplete {
-			break
+	for ; next < len(reads); next++ {
+		definition, err := receiveRead(results, reads[next].Of, out)
+		if errors.Is(err, snapshot.ErrScriptFull) {
+			c.abandon()
+		}
+		if err != nil {
+			return next, cmp.Or(results.Close(), err)
 		}
 		if definition == reads[next].Of.definition {
 			out.Keep(next)
 		} else {
 			out.Discard()
 		}
-		next++
 	}
-	err := results.Close()
-	if err == nil && next < len(reads) {
-		err = errors.New("the server has answered fewer statements than it has got")
-	}
-	return next, err
+	return next, results.Close()
 }
 
 // receiveRead passes on the rows of one read, and returns the definition that the table had meanwhile.
 func receiveRead(results *pgconn.MultiResultReader, r *reader, out *snapshot.ScriptRows,
-) (definition string, isComplete bool) {
+) (definition string, err error) {
 	src := readAt(0)
-	ignore := func([][]byte) {}
-	statements := []func(vals [][]byte){ignore}
+	ignore := func([][]byte) error { return nil }
+	receiveRow := func(vals [][]byte) error {
+		return out.Add(func(b *cdc.Batch) error { return r.row(vals, b, &src) })
+	}
+	receiveDefinition := func(vals [][]byte) error {
+		definition = string(vals[0])
+		return nil
+	}
+	statements := []func([][]byte) error{ignore}
 	if r.shape.keys.setPath != "" {
 		statements = append(statements, ignore)
 	}
-	statements = append(statements,
-		func(vals [][]byte) { out.Add(func(b *cdc.Batch) error { return r.row(vals, b, &src) }) },
-		func(vals [][]byte) { definition = string(vals[0]) },
-		ignore)
-	for _, receive := range statements {
+	for _, receive := range append(statements, receiveRow, receiveDefinition, ignore) {
 		if !results.NextResult() {
-			return "", false
+			return "", errors.New("a statement of the script has no result")
 		}
 		rows := results.ResultReader()
 		for rows.NextRow() {
-			receive(rows.Values())
+			if err := receive(rows.Values()); err != nil {
+				return "", err
+			}
 		}
 		if _, err := rows.Close(); err != nil {
-			return "", false
+			return "", err
 		}
 	}
-	return definition, true
+	return definition, nil
 }

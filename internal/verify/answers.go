@@ -3,7 +3,9 @@ package verify
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
+	"runtime/debug"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -13,7 +15,7 @@ import (
 )
 
 const (
-	// glanceBytes bounds the values in memory (I8). Further tables get no result.
+	// glanceBytes bounds the answers in memory (I8). Further tables get no result.
 	glanceBytes = 32 << 20
 	// glanceRequests bounds the concurrent requests to servers that need one for each table.
 	glanceRequests = 16
@@ -23,8 +25,10 @@ const (
 type answers struct {
 	mu    sync.Mutex // guards: all below, because a comparison reads both sides at once
 	known map[question]*answer
-	// misses counts the reads that had no answer yet, and bytes the size of all answers.
-	misses, bytes int
+	// misses counts the reads that had no answer yet, and failures those that will never have one.
+	misses, failures int
+	// bytes is the size of all answers.
+	bytes int
 	// queries, selections and requests are the reads that the next round sends.
 	queries    map[*sql.DB]*queryList
 	selections map[RowSource]*selectionList
@@ -89,10 +93,12 @@ func (g *answers) ask(q question, enqueue func(*answer)) (*answer, error) {
 		g.known[q] = a
 		enqueue(a)
 	}
-	if !a.isSent {
+	switch {
+	case !a.isSent:
 		g.misses++
-	}
-	if !a.isComplete || a.isCut {
+		return nil, errUnanswered
+	case !a.isComplete || a.isCut:
+		g.failures++
 		return nil, errUnanswered
 	}
 	return a, nil
@@ -162,30 +168,42 @@ func (g *answers) addRow(a *answer, values [][]byte) bool {
 	return true
 }
 
-// send asks all servers at once, and reports whether there were questions. It ignores errors: the
-// comparison of a table without an answer reports them later.
-func (g *answers) send(ctx context.Context) bool {
-	if len(g.queries)+len(g.selections)+len(g.requests) == 0 {
-		return false
-	}
-	var running sync.WaitGroup
+// send asks all servers at once. It ignores errors: the comparison of a table without an answer
+// reports them later.
+func (g *answers) send(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, stageTimeout)
+	defer cancel()
+	var lists, requests errgroup.Group
+	requests.SetLimit(glanceRequests)
+	bytesPerSource := (glanceBytes - g.bytes) / max(len(g.selections), 1)
 	for _, list := range g.queries {
-		running.Go(func() { g.sendQueries(ctx, list) })
+		lists.Go(catchPanic(func() { g.sendQueries(ctx, list) }))
 	}
 	for source, list := range g.selections {
-		running.Go(func() { g.sendSelections(ctx, source, list) })
+		lists.Go(catchPanic(func() { g.sendSelections(ctx, source, list, bytesPerSource) }))
 	}
-	var limited errgroup.Group
-	limited.SetLimit(glanceRequests)
 	for _, send := range g.requests {
-		limited.Go(func() error { send(ctx); return nil })
+		requests.Go(catchPanic(func() { send(ctx) }))
 	}
-	_ = limited.Wait() // its functions return nil
-	running.Wait()
+	if err := errors.Join(requests.Wait(), lists.Wait()); err != nil {
+		panic(err) // the caller's goroutine has the guard (I9)
+	}
 	clear(g.queries)
 	clear(g.selections)
 	g.requests = nil
-	return true
+}
+
+// catchPanic returns a function whose only error is a panic of work.
+func catchPanic(work func()) func() error {
+	return func() (err error) {
+		defer func() {
+			if cause := recover(); cause != nil {
+				err = fmt.Errorf("%v\n%s", cause, debug.Stack())
+			}
+		}()
+		work()
+		return nil
+	}
 }
 
 func (g *answers) sendQueries(ctx context.Context, list *queryList) {
@@ -199,13 +217,18 @@ func (g *answers) sendQueries(ctx context.Context, list *queryList) {
 	markSent(list.answers)
 }
 
-func (g *answers) sendSelections(ctx context.Context, source RowSource, list *selectionList) {
+func (g *answers) sendSelections(ctx context.Context, source RowSource, list *selectionList, bytesMax int) {
 	defer markSent(list.answers)
-	if reader, ok := g.readerOf(ctx, source).(contract.FirstRowsReader); ok {
-		_ = reader.ReadFirstRows(ctx, list.selections, func(at int, records []record.Record) {
-			list.answers[at].value, list.answers[at].isComplete = records, true
-		})
+	reader, ok := g.readerOf(ctx, source).(contract.FirstRowsReader)
+	if !ok {
+		return
 	}
+	bytes, _ := reader.ReadFirstRows(ctx, list.selections, bytesMax, func(at int, records []record.Record) {
+		list.answers[at].value, list.answers[at].isComplete = records, true
+	})
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.bytes += bytes
 }
 
 // readerOf returns the reader that serves all rounds, or nil if it cannot be opened.

@@ -18,8 +18,9 @@ const (
 	// glanceRounds allows for a sample, the columns of both sides, two questions about the servers, the
 	// rules of expiry, the rows, and a second start after the steps have returned a new column.
 	glanceRounds = 10
-	// glanceTimeout keeps a locked table from holding up the others.
-	glanceTimeout = 30 * time.Second
+	// stageTimeout bounds the comparisons of a round, and then its reads. A locked table or a slow
+	// function thus ends the glance only for the tables that wait behind it.
+	stageTimeout = 15 * time.Second
 )
 
 var (
@@ -31,25 +32,39 @@ var (
 // SQL databases does not depend on n. Other databases get their requests concurrently.
 //
 // compare runs the comparison of one table, with the glimpse as Options.Glance. Glance calls it again
-// in the next round if a read has had no answer yet. A comparison that fails in the end needs a Run
-// of its own. A glance neither paces nor waits for changes.
-func Glance(ctx context.Context, n int, compare func(ctx context.Context, at int, glimpse *Glimpse)) {
-	ctx, cancel := context.WithTimeout(ctx, glanceTimeout)
-	defer cancel()
+// in the next round if a read has had no answer yet. The result of the last call counts only if
+// isAnswered is set for the table, because a comparison may overlook a failed read. A glance neither
+// paces nor waits for changes.
+func Glance(ctx context.Context, n int, compare func(ctx context.Context, at int, glimpse *Glimpse),
+) (isAnswered []bool) {
 	known := newAnswers()
 	defer known.close()
-	isDone := make([]bool, n)
+	isAnswered = make([]bool, n)
+	open := make([]int, n)
+	for at := range open {
+		open[at] = at
+	}
 	for round := 0; ; round++ {
-		for at := 0; at < n && ctx.Err() == nil; at++ {
-			if !isDone[at] {
-				before := known.misses
-				compare(ctx, at, &Glimpse{answers: known, table: at})
-				isDone[at] = known.misses == before
+		stage, cancel := context.WithTimeout(ctx, stageTimeout)
+		var waiting []int
+		for _, at := range open {
+			if stage.Err() != nil {
+				break
+			}
+			misses, failures := known.misses, known.failures
+			compare(stage, at, &Glimpse{answers: known, table: at})
+			if known.misses > misses {
+				waiting = append(waiting, at)
+			} else {
+				isAnswered[at] = known.failures == failures && stage.Err() == nil
 			}
 		}
-		if round == glanceRounds || ctx.Err() != nil || !known.send(ctx) {
-			return
+		cancel()
+		if len(waiting) == 0 || round == glanceRounds {
+			return isAnswered
 		}
+		open = waiting
+		known.send(ctx)
 	}
 }
 
@@ -59,21 +74,21 @@ func (p Place) CanGlance() bool { return p.QueryAll != nil || p.Reader != nil ||
 
 // glanceOnce replaces the walk in a glance. It returns nil only if the first read finds no difference.
 func (c *Comparison) glanceOnce(ctx context.Context) error {
+	var err error
 	isComplete := false
 	switch {
 	case c.o.After != nil || c.o.Repaired != nil:
 	case c.o.Only != nil:
-		done, err := c.compareOnly(ctx)
-		isComplete = done && err == nil
+		isComplete, err = c.compareOnly(ctx)
 	case c.canSum():
 		isComplete = c.isEqualAtOnce(ctx)
 	default:
-		isComplete = c.compareWhole(ctx) == nil
+		isComplete, err = true, c.compareWhole(ctx)
 	}
-	if !isComplete || len(c.suspects) > 0 {
+	if err == nil && (!isComplete || len(c.suspects) > 0) {
 		return errNoGlance
 	}
-	return nil
+	return err
 }
 
 // canSum reports whether both servers can compute a checksum of the compared rows.
@@ -102,7 +117,8 @@ func (c *Comparison) compareWhole(ctx context.Context) error {
 	return nil
 }
 
-// wholeRows reads all rows. It fails if SQL finds as many as the limit. The glance bounds other reads.
+// wholeRows reads all rows, and fails for a table with limit rows or more. For scans and steps, the
+// Glimpse enforces that limit.
 func (s *side) wholeRows(ctx context.Context, limit int) (map[string]*row, error) {
 	if s.Derived != nil {
 		return s.rows(ctx, "", false)

@@ -27,13 +27,18 @@ func (d *database) glancePlace() func(table string) Place {
 // glanceAt returns a report for each comparison that a glance has finished, and nil for the others.
 func glanceAt(t *testing.T, list []Options) []*Report {
 	reports := make([]*Report, len(list))
-	Glance(t.Context(), len(list), func(ctx context.Context, at int, glimpse *Glimpse) {
+	isAnswered := Glance(t.Context(), len(list), func(ctx context.Context, at int, glimpse *Glimpse) {
 		o := list[at]
 		o.Glance = glimpse
 		if report, err := New(o).Run(ctx); err == nil {
 			reports[at] = report
 		}
 	})
+	for at := range reports {
+		if !isAnswered[at] {
+			reports[at] = nil
+		}
+	}
 	return reports
 }
 
@@ -92,5 +97,25 @@ func TestGlance(t *testing.T) {
 				t.Errorf("a table of more than a chunk has the report %s", got.Summary)
 			}
 		})
+	}
+}
+
+// A comparison may overlook a failed read, as when it looks for the cause of a missing copy.
+func TestGlanceRejectsResultsOfFailedReads(t *testing.T) {
+	fetches := []func(context.Context, *answer) error{
+		func(context.Context, *answer) error { return nil },
+		func(context.Context, *answer) error { return errNoGlance },
+		func(_ context.Context, a *answer) error { a.isCut = true; return nil },
+	}
+	got := Glance(t.Context(), len(fetches)+1, func(_ context.Context, at int, g *Glimpse) {
+		if at < len(fetches) {
+			_, _ = g.answers.request(question{at, "rows"}, fetches[at])
+			return
+		}
+		endless := fmt.Sprint("question ", len(g.answers.known))
+		_, _ = g.answers.request(question{at, endless}, fetches[0])
+	})
+	if want := []bool{true, false, false, false}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

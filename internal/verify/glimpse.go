@@ -2,6 +2,7 @@ package verify
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -18,7 +19,7 @@ type Glimpse struct {
 	table   int
 }
 
-// tableSide is the server of the questions that no other comparison shares.
+// tableSide stands for the server in a question that only one side of one comparison asks.
 type tableSide struct {
 	table int
 	side  string
@@ -160,8 +161,8 @@ func cloneRow(values [][]byte) [][]byte {
 	return row
 }
 
-// RowsOf returns a reader of a source's rows that takes the glance's answers. A read fails after limit
-// rows, or after its first batch if that is larger.
+// RowsOf returns a reader of a source's rows that takes the glance's answers. A read that has
+// passed on limit rows fails, because the table may have more.
 func (g *Glimpse) RowsOf(source RowSource, limit int) contract.RowReader {
 	return glancedRows{answers: g.answers, source: source, limit: limit}
 }
@@ -178,7 +179,7 @@ func (glancedRows) Close() {}
 // ReadRows implements contract.RowReader.
 func (r glancedRows) ReadRows(_ context.Context, s contract.Selection, each func([]record.Record) error) error {
 	first := s
-	first.BatchRows = max(r.limit, s.BatchRows)
+	first.BatchRows = min(r.limit, cmp.Or(s.Enough, r.limit))
 	records, err := r.answers.firstRecords(r.source, first)
 	if err != nil {
 		return err

@@ -42,7 +42,7 @@ type Place struct {
 	// Server says where that is, for people.
 	Server string
 
-	// glance answers the queries in place of DB. It is nil outside Glance.
+	// glance answers the queries to DB. It is nil outside Glance.
 	glance *answers
 }
 
@@ -195,8 +195,13 @@ func (c *Comparison) describeCopy(ctx context.Context) ([]*column, *contract.Tab
 	columns, err := p.columns(ctx)
 	if p.Postgres && errors.As(err, new(*TableError)) { // the sql sink also uses tables made without quotes
 		p.Schema, p.Table = strings.ToLower(p.Schema), strings.ToLower(p.Table)
-		if lower, lerr := p.columns(ctx); lerr == nil {
-			c.o.Copy, c.report.Copy, columns, err = p, p.String(), lower, nil
+		lower, errLower := p.columns(ctx)
+		switch {
+		case errLower == nil:
+			c.o.Copy, c.report.Copy = p, p.String()
+			return lower, nil, nil
+		case !errors.As(errLower, new(*TableError)): // the copy may exist
+			return nil, nil, errLower
 		}
 	}
 	return columns, nil, err

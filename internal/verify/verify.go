@@ -54,8 +54,8 @@ type Options struct {
 	RowsBefore int64
 	// Small means that the table probably has fewer rows than a chunk.
 	Small bool
-	// Glance answers all reads. Run then fails unless its first read, of less than a chunk, finds no
-	// difference. Optional.
+	// Glance answers all reads. Run then reads once, and fails if it finds a difference or needs more
+	// than one chunk. Optional.
 	Glance *Glimpse
 	// Exact has every row compared here, not by sums that the databases compute.
 	Exact bool

@@ -26,9 +26,9 @@ func rowTexts(records []record.Record) (texts []string) {
 // firstRows counts the rows of each result of ReadFirstRows, and compares complete ones with ReadRows.
 func (c *capture) firstRows(reader contract.RowReader, list []contract.Selection) map[int]int {
 	counts, texts := map[int]int{}, map[int][]string{}
-	_ = reader.(contract.FirstRowsReader).ReadFirstRows(c.t.Context(), list, func(at int, records []record.Record) {
-		counts[at], texts[at] = len(records), rowTexts(records)
-	})
+	const bytesMax = 1 << 20
+	each := func(at int, records []record.Record) { counts[at], texts[at] = len(records), rowTexts(records) }
+	_, _ = reader.(contract.FirstRowsReader).ReadFirstRows(c.t.Context(), list, bytesMax, each)
 	for at, got := range texts {
 		if len(got) == list[at].BatchRows {
 			continue
@@ -45,7 +45,7 @@ func (c *capture) firstRows(reader contract.RowReader, list []contract.Selection
 	return counts
 }
 
-// A read that fails, or is too large, must not affect the others.
+// A read that fails must not affect the others, and one that is too large must give no partial result.
 func TestFirstRowsOfManyTables(t *testing.T) {
 	on(t, allServers, func(c *capture) {
 		c.set("shard.column", "_shard")
@@ -65,9 +65,9 @@ func TestFirstRowsOfManyTables(t *testing.T) {
 		c.exec("DROP TABLE dropped")
 		got := c.firstRows(reader, []contract.Selection{
 			of("typed", "", 9), of("dropped", "", 9), of("keyless", "", 9), of("absent", "", 9), of("void", "", 9),
-			of("wide", "", 9), of("typed", "unknown=1", 9), of("wide", "id=3", 9), of("keyless", "", 2),
+			of("typed", "unknown=1", 9), of("wide", "id=3", 9), of("keyless", "", 2), of("wide", "", 9),
 		})
-		if want := map[int]int{0: 2, 2: 3, 4: 0, 7: 1, 8: 2}; !maps.Equal(got, want) {
+		if want := map[int]int{0: 2, 2: 3, 4: 0, 6: 1, 7: 2}; !maps.Equal(got, want) {
 			c.t.Errorf("the reads have %v rows, want %v", got, want)
 		}
 	})

@@ -84,30 +84,27 @@ func TestRoundTrips(t *testing.T) {
 }
 
 // TestRoundTripsOfComparedRows counts the serial requests of comparisons that need the rows themselves,
-// because of a step or of the copy's kind. The limits leave no room for a request for each table.
+// because of a step or of the copy's kind. One table after the other needs many times the limits.
 func TestRoundTripsOfComparedRows(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	const tables = 200
+	// The survey and the barriers take about half of this.
+	const atSourceMax = 200
 	for _, c := range []struct {
 		source, target, steps string
-		// atTarget is the limit at the target. Concurrent requests count once.
-		atTarget int
+		// atTargetMax counts concurrent requests once.
+		tables, atTargetMax int
 	}{
-		{"postgres", "postgres", `{mapping: 'row.without("v")'}`, tables},
-		{"mariadb", "mariadb", `{mapping: 'row.id != 0'}`, tables},
-		{"mysql", "chdb", `{mapping: 'row.id != 0'}`, tables},
-		{"postgres", "mongodb", "", 4 * tables},
-		{"postgres", "opensearch", "", 4 * tables},
+		{"postgres", "postgres", `{mapping: 'row.without("v")'}`, 200, 60},
+		{"mariadb", "mariadb", `{mapping: 'row.id != 0'}`, 200, 60},
+		{"mysql", "chdb", `{mapping: 'row.id != 0'}`, 100, 100},
+		{"postgres", "mongodb", "", 50, 150}, // each request has a login of its own
+		{"postgres", "opensearch", "", 50, 75},
 	} {
 		t.Run(c.target, func(t *testing.T) {
 			source := sourceServer(t, c.source)(t)
 			r := tableRun{startNode(t), source, newTarget(t, c.target, nil)}
-			count := tables
-			if c.steps == "" { // these targets create their tables slowly
-				count, c.atTarget = tables/4, c.atTarget/4
-			}
-			for i := range count {
+			for i := range c.tables {
 				r.write(fmt.Sprintf("CREATE TABLE t%d (id int PRIMARY KEY, v varchar(9))", i))
 				r.write(fmt.Sprintf("INSERT INTO t%d VALUES (1, 'a'), (2, 'b')", i))
 			}
@@ -119,7 +116,7 @@ func TestRoundTripsOfComparedRows(t *testing.T) {
 			r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], steps: [%s], targets: [{url: %q}], "+
 				"verify: {every: 'off'}}", from, c.steps, to))
 			r.wait("copy")
-			limits := map[*distance.Proxy]int{atSource: tables, atTarget: c.atTarget}
+			limits := map[*distance.Proxy]int{atSource: atSourceMax, atTarget: c.atTargetMax}
 			for proxy := range limits {
 				proxy.SetDelay(20 * time.Millisecond)
 				proxy.Take()

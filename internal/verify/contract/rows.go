@@ -26,14 +26,14 @@ type RowReader interface {
 // FirstRowsReader is a RowReader that reads many small tables faster together than one by one.
 type FirstRowsReader interface {
 	RowReader
-	// ReadFirstRows reads at most BatchRows rows of each selection, in any order, and passes them to each
-	// with the selection's index. each may keep the records, and is not called concurrently. It is not
-	// called for a selection that fails or is too large, and may have been called despite an error.
-	ReadFirstRows(ctx context.Context, list []Selection, each func(at int, records []record.Record)) error
+	// ReadFirstRows reads at most BatchRows rows of each selection, in any order. It passes them to each,
+	// with the selection's index. each may keep the records, and is not called concurrently.
+	//
+	// It leaves out a selection that fails or is too large, and stops after about bytesMax. It returns
+	// the memory that the records take. each may have been called despite an error.
+	ReadFirstRows(ctx context.Context, list []Selection, bytesMax int, each func(at int, records []record.Record),
+	) (bytes int, err error)
 }
-
-// FirstRowsBytes is about the most that one call of ReadFirstRows passes on.
-const FirstRowsBytes = 32 << 20
 
 // Selection names rows of a source.
 type Selection struct {
@@ -45,4 +45,6 @@ type Selection struct {
 	Keys Keys
 	// BatchRows is the largest number of rows in a batch.
 	BatchRows int
+	// Enough is the number of rows after which the caller will end the read, or 0. Readers may ignore it.
+	Enough int
 }

@@ -1,21 +1,46 @@
 package derive
 
 import (
+	"slices"
+
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/verify"
 )
 
-// replaceZeroDates gives a row of the source the dates that steps find in Debezium's envelope.
-func replaceZeroDates(r *record.Record) {
-	event, _ := r.Value.(*record.ChangeEvent)
-	if event == nil {
-		return
-	}
-	for i, d := range event.After {
-		if c := &event.Table.Columns[i]; isZeroDate(c, d) {
-			event.After[i] = substitute(c)
+// withoutZeroDates returns the records with the dates that steps find in Debezium's envelope. It leaves
+// its argument unchanged, because several comparisons may share it.
+func withoutZeroDates(records []record.Record) []record.Record {
+	records = slices.Clone(records)
+	for i := range records {
+		event, _ := records[i].Value.(*record.ChangeEvent)
+		if event == nil {
+			continue
+		}
+		row := replaceZeroDates(event.Table, event.After)
+		if row == nil {
+			continue
+		}
+		replaced := *event
+		replaced.After = row
+		records[i].Value = &replaced
+		if key, ok := records[i].Key.(*record.KeyRow); ok {
+			records[i].Key = &record.KeyRow{Table: key.Table, Row: row}
 		}
 	}
+	return records
+}
+
+// replaceZeroDates returns a new row, or nil if the row has no zero date.
+func replaceZeroDates(t *record.Table, row record.Row) (replaced record.Row) {
+	for i, d := range row {
+		if c := &t.Columns[i]; isZeroDate(c, d) {
+			if replaced == nil {
+				replaced = slices.Clone(row)
+			}
+			replaced[i] = substitute(c)
+		}
+	}
+	return replaced
 }
 
 func isZeroDate(c *record.Column, d record.Datum) bool {

@@ -129,15 +129,14 @@ func (p *pass) readSource(ctx context.Context, t *table, sel selection, out emit
 	}
 	rows := min(batchRows, cmp.Or(sel.limit, batchRows), cmp.Or(p.engine.RowsPerSecond, batchRows))
 	from := contract.Selection{Schema: t.Table.Database, Table: t.Table.Name, Where: sel.where, BatchRows: rows}
-	from.Keys = sel.keys
+	from.Keys, from.Enough = sel.keys, sel.limit
 	number, hasKey := 0, len(p.keyOf(t.Table)) > 0
 	read := func(ctx context.Context, each func([]record.Record) error) error {
 		return p.reader.ReadRows(ctx, from, each)
 	}
-	key := fmt.Sprint("records ", from, p.replacesZeroDates) // the replacement changes the shared records
-	err = lockstep.Stream(ctx, p.engine.Share, key, read, func(records []record.Record) error {
-		for i := 0; p.replacesZeroDates && i < len(records); i++ {
-			replaceZeroDates(&records[i])
+	err = lockstep.Stream(ctx, p.engine.Share, fmt.Sprint("records ", from), read, func(records []record.Record) error {
+		if p.replacesZeroDates {
+			records = withoutZeroDates(records)
 		}
 		p.read += len(records)
 		p.engine.charge(len(records))

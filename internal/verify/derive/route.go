@@ -54,7 +54,7 @@ type Engine struct {
 	// Pace and Share are as in verify.Options.
 	Pace  func(ctx context.Context, rows int) error
 	Share *lockstep.Member
-	// OpenRows replaces the method of a source. Optional.
+	// OpenRows opens the readers in place of End.OpenRows. Optional.
 	OpenRows func(context.Context, *pairing.End) (contract.RowReader, error)
 	// Preview also runs the steps that are not deterministic.
 	Preview bool
@@ -246,6 +246,12 @@ func (r *Route) Inputs(name string) (inputs []connectors.SurveyedTable) {
 		})
 	}
 	return inputs
+}
+
+// Combines reports whether a join or a sum makes the rows of a schema.table.
+func (r *Route) Combines(name string) bool {
+	t := r.tables[name]
+	return t.sum != nil || slices.ContainsFunc(r.stepsOf(t, len(r.steps)), func(s *step) bool { return s.parts != nil })
 }
 
 // keyOf returns the key of a table, without the columns that the connector adds.

@@ -4,10 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"slices"
 	"time"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/verify"
@@ -20,8 +18,8 @@ const (
 	// differing tables twice. glanceTablesMax limits the tables of one glance.
 	glanceTablesMin = 4
 	glanceTablesMax = 1000
-	// requestWeight is the number of tables for which one with requests of its own counts. These
-	// requests run concurrently, and must end within the glance's timeout.
+	// A table outside a SQL database counts as requestWeight tables, because it needs requests of its
+	// own, which must end within a round's timeout.
 	requestWeight = 5
 	// spareRows lets a table be larger than twice its estimate. A glance reads no more of it.
 	spareRows = 100
@@ -29,14 +27,16 @@ const (
 	// then counts keptRowWeight times as much as one that a server adds to a checksum.
 	unpacedGlanceRows = 200_000
 	keptRowWeight     = 10
+	// keptBytesMax is the estimated size of the largest table whose rows a glance keeps in memory.
+	keptBytesMax = 4 << 20
 )
 
 // glanced is the result of a glance at a pair.
 type glanced struct {
 	// attempt is nil unless the glance has found no difference.
 	attempt *attempt
-	// sampleRows counts the rows that it has read beside the compared ones.
-	sampleRows int64
+	// unpaidRows estimates the rows that it has read, until they are counted against the rate.
+	unpaidRows int64
 }
 
 func (g *glanced) hasResult() bool { return g != nil && g.attempt != nil }
@@ -63,7 +63,7 @@ func (g *glanceState) copyState(id tableID, read func() copyState) copyState {
 // glanceAhead compares the next small tables together, unless that has been tried for the first one.
 // The comparison of each pair then takes its result.
 func (s *session) glanceAhead(ctx context.Context, upcoming []*pair) {
-	if !s.suitsGlance(upcoming[0]) {
+	if !s.suitsGlance(ctx, upcoming[0]) {
 		return
 	}
 	chosen := s.chooseForGlance(ctx, upcoming)
@@ -84,17 +84,15 @@ func (s *session) chooseForGlance(ctx context.Context, upcoming []*pair) (chosen
 		rowsLeft = int64(s.chunkRows())
 	}
 	for _, p := range upcoming[:min(len(upcoming), glanceTablesMax)] {
-		if !s.suitsGlance(p) {
+		if !s.suitsGlance(ctx, p) {
 			continue
 		}
-		rows, _ := s.smallRowsOf(p)
-		rows += p.route.SampleRows(ctx, p.id.table)
-		isSQL := p.Source.DB != nil && p.Copy.DB != nil
-		if s.rowsPerSecond == 0 && (!isSQL || p.route.Examine(ctx, p.id.table).Runs()) {
+		rows := s.glancedRows(ctx, p)
+		if s.rowsPerSecond == 0 && p.needsRows(ctx) {
 			rows *= keptRowWeight
 		}
 		rowsLeft -= rows
-		if isSQL {
+		if p.isSQL() {
 			tablesLeft--
 		} else {
 			tablesLeft -= requestWeight
@@ -113,7 +111,7 @@ func (s *session) glanceAt(ctx context.Context, pairs []*pair) {
 	own.glance = &glanceState{copies: map[tableID]copyState{}}
 	own.checkpoints, own.step = nil, func(func() string) {}
 	for _, p := range pairs {
-		p.glanced = &glanced{sampleRows: p.route.SampleRows(ctx, p.id.table)}
+		p.glanced = &glanced{unpaidRows: s.glancedRows(ctx, p)}
 		engine := s.engineOf(p.sink)
 		engine.RowsPerSecond, engine.Share, engine.OpenRows = 0, nil, own.glance.openRows
 	}
@@ -122,18 +120,20 @@ func (s *session) glanceAt(ctx context.Context, pairs []*pair) {
 			s.engineOf(p.sink).OpenRows = nil
 		}
 	}()
-	verify.Glance(ctx, len(pairs), func(ctx context.Context, at int, glimpse *verify.Glimpse) {
-		p := pairs[at]
-		rows, _ := s.smallRowsOf(p)
-		own.glance.glimpse, own.glance.chunkRows = glimpse, int(2*rows+spareRows)
-		a := own.newAttempt(p)
+	attempts := make([]attempt, len(pairs))
+	isAnswered := verify.Glance(ctx, len(pairs), func(ctx context.Context, at int, glimpse *verify.Glimpse) {
+		p, a := pairs[at], &attempts[at]
+		own.glance.glimpse, own.glance.chunkRows = glimpse, int(2*p.glanced.unpaidRows+spareRows)
+		*a = own.newAttempt(p)
 		a.AsOfUnixMS = asOf
-		own.compareCopy(ctx, &a, p.Pair)
-		if a.Result == api.ProofEqual || a.Result == api.ProofPartial {
-			a.work = nil // it has only the glance's answers
-			p.glanced.attempt = &a
-		}
+		own.compareCopy(ctx, a, p.Pair)
+		a.work = nil // it has only the glance's answers
 	})
+	for at, p := range pairs {
+		if a := &attempts[at]; isAnswered[at] && (a.Result == api.ProofEqual || a.Result == api.ProofPartial) {
+			p.glanced.attempt = a
+		}
+	}
 }
 
 // openRows implements derive.Engine.OpenRows.
@@ -142,7 +142,7 @@ func (g *glanceState) openRows(_ context.Context, source *pairing.End) (contract
 }
 
 // suitsGlance reports whether a pair has had no glance, and all its reads are small.
-func (s *session) suitsGlance(p *pair) bool {
+func (s *session) suitsGlance(ctx context.Context, p *pair) bool {
 	if p.err != nil || p.glanced != nil || s.repaired != nil {
 		return false
 	}
@@ -152,10 +152,24 @@ func (s *session) suitsGlance(p *pair) bool {
 	if _, obstacle := s.obstacle(p); obstacle != nil {
 		return false
 	}
-	readsOtherTables := slices.ContainsFunc(p.sources, func(t connectors.SurveyedTable) bool {
-		return nameOf(t) != p.id.table
-	})
-	return !readsOtherTables && p.Source.CanGlance() && p.Copy.CanGlance()
+	if !p.Source.CanGlance() || !p.Copy.CanGlance() || len(p.sources) > 1 || p.route.Combines(p.id.table) {
+		return false
+	}
+	isWide := s.changes[p.id].only() == nil && p.Table.Bytes > keptBytesMax
+	return !isWide || !p.needsRows(ctx)
+}
+
+func (p *pair) isSQL() bool { return p.Source.DB != nil && p.Copy.DB != nil }
+
+// needsRows reports whether the comparison reads the rows themselves, because no checksum can replace them.
+func (p *pair) needsRows(ctx context.Context) bool {
+	return !p.isSQL() || p.route.Examine(ctx, p.id.table).Runs()
+}
+
+// glancedRows estimates the rows that a glance reads at the source of a pair.
+func (s *session) glancedRows(ctx context.Context, p *pair) int64 {
+	rows, _ := s.smallRowsOf(p)
+	return rows + p.route.SampleRows(ctx, p.id.table)
 }
 
 // smallRowsOf estimates the rows of a pair's comparison.
@@ -177,17 +191,20 @@ func (s *session) awaitSweep(ctx context.Context, p *pair) (mayRead bool) {
 
 // takeAttempt returns the result of a glance at a pair, or nil. It counts the rows against the rate.
 func (s *session) takeAttempt(ctx context.Context, p *pair) *attempt {
-	if !p.glanced.hasResult() {
+	if p.glanced == nil {
 		return nil
 	}
-	a := p.glanced.attempt
-	p.glanced.attempt = nil
-	hasNewInput := len(p.inputs()) > len(p.sources) // a function has sent rows of another table here
-	if hasNewInput || a.OnlyChanges != (s.changes[p.id].only() != nil) {
+	a, rows := p.glanced.attempt, p.glanced.unpaidRows
+	*p.glanced = glanced{}
+	if a != nil {
+		rows = max(rows, a.Rows)
+	}
+	_ = payForRows(ctx, s.pace, s.rowsPerSecond, rows) // it fails only when ctx ends, which the callers check
+
+	hasNewInput := a != nil && len(p.inputs()) > len(p.sources) // a function has sent rows of another table here
+	if a == nil || hasNewInput || a.OnlyChanges != (s.changes[p.id].only() != nil) {
 		return nil
 	}
-	// It fails only when ctx ends, which the callers check.
-	_ = payForRows(ctx, s.pace, s.rowsPerSecond, a.Rows+p.glanced.sampleRows)
 	return a
 }
 

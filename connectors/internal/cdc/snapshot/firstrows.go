@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"errors"
 
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
@@ -22,25 +23,32 @@ type TableRead[T any] struct {
 	Limit int
 }
 
+// ErrScriptFull is the error of ScriptRows.Add when the batch has reached its limit.
+var ErrScriptFull = errors.New("the tables have too many bytes for one read")
+
 // ScriptRows collects the rows of a script in one batch, because a batch for each small table would be
-// mostly empty. It discards a table with more than ChunkBytes, and all tables beyond
-// contract.FirstRowsBytes.
+// mostly empty.
 type ScriptRows struct {
-	batch *cdc.Batch
-	// first and firstSize are the batch's length and size before the present table.
-	first, firstSize int
-	isDiscarded      bool
+	batch    *cdc.Batch
+	bytesMax int
+	// first is the index of the present table's first record.
+	first       int
+	isDiscarded bool
 	// complete has the records of each complete read, by its index.
 	complete map[int][]record.Record
 }
 
-// Add has decode append a row of the present table to the batch. An error discards the table.
-func (s *ScriptRows) Add(decode func(*cdc.Batch) error) {
-	isFull := s.batch.Size-s.firstSize > ChunkBytes || s.batch.Size > contract.FirstRowsBytes
-	s.isDiscarded = s.isDiscarded || isFull || decode(s.batch) != nil
+// Add has decode append a row of the present table to the batch. An error of decode only discards that
+// table. After an error of Add, the script must end.
+func (s *ScriptRows) Add(decode func(*cdc.Batch) error) error {
+	if s.batch.Size > s.bytesMax {
+		return ErrScriptFull
+	}
+	s.isDiscarded = s.isDiscarded || decode(s.batch) != nil
+	return nil
 }
 
-// Keep ends the present table, which has got all rows of the read with an index.
+// Keep ends the present table. Its rows are the complete result of a read.
 func (s *ScriptRows) Keep(read int) {
 	if end := len(s.batch.Records); !s.isDiscarded {
 		s.complete[read] = s.batch.Records[s.first:end:end]
@@ -50,14 +58,16 @@ func (s *ScriptRows) Keep(read int) {
 
 // Discard ends the present table without a result.
 func (s *ScriptRows) Discard() {
-	s.first, s.firstSize, s.isDiscarded = len(s.batch.Records), s.batch.Size, false
+	s.first, s.isDiscarded = len(s.batch.Records), false
 }
 
 // ReadFirstRows implements contract.FirstRowsReader.
-func (r *RowReader[K, P, T]) ReadFirstRows(ctx context.Context, list []contract.Selection,
+func (r *RowReader[K, P, T]) ReadFirstRows(ctx context.Context, list []contract.Selection, bytesMax int,
 	each func(at int, records []record.Record),
-) error {
-	return r.withConn(ctx, func(c Conn[K, P, T]) error {
+) (bytes int, err error) {
+	// The batch is never released, because the caller keeps the records.
+	out := &ScriptRows{batch: cdc.NewBatch(), bytesMax: bytesMax, complete: map[int][]record.Record{}}
+	err = r.withConn(ctx, func(c Conn[K, P, T]) error {
 		script, ok := c.(ScriptReader[T])
 		if !ok {
 			return nil
@@ -73,8 +83,6 @@ func (r *RowReader[K, P, T]) ReadFirstRows(ctx context.Context, list []contract.
 				places = append(places, at)
 			}
 		}
-		// The batch is never released, because the caller keeps the records.
-		out := &ScriptRows{batch: cdc.NewBatch(), complete: map[int][]record.Record{}}
 		err := script.ReadScript(ctx, reads, out)
 		for read, records := range out.complete {
 			at := places[read]
@@ -86,6 +94,7 @@ func (r *RowReader[K, P, T]) ReadFirstRows(ctx context.Context, list []contract.
 		}
 		return err
 	})
+	return out.batch.Size, err
 }
 
 // lookUpAll looks up the selected tables that are not known yet. It leaves out those that fail.
