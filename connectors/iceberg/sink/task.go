@@ -5,11 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -448,32 +445,6 @@ func (t *task) maintain(ctx context.Context, tables []*target) error {
 	err := each(tables, writersAtOnce, func(tgt *target) error { return tgt.maintain(ctx, t, until) })
 	t.rested = time.Now().Add(2 * time.Since(began))
 	return err
-}
-
-const (
-	// A catalog needs requests for each table. requestsAtOnce limits concurrent catalog requests.
-	// writersAtOnce limits concurrent table writes, which also need much memory and processor time.
-	requestsAtOnce = 16
-	writersAtOnce  = 4
-	// smallCommitBytes is the size of the changes up to which a commit mostly waits.
-	smallCommitBytes = 1 << 20
-)
-
-func commitsAtOnce(due []*target) int {
-	if slices.ContainsFunc(due, func(tgt *target) bool { return tgt.Held()+tgt.queue.bytes > smallCommitBytes }) {
-		return writersAtOnce
-	}
-	return requestsAtOnce
-}
-
-// each calls f for the tables, so many at a time.
-func each(tables []*target, atOnce int, f func(*target) error) error {
-	var g errgroup.Group
-	g.SetLimit(atOnce)
-	for _, tgt := range tables {
-		g.Go(func() error { return f(tgt) })
-	}
-	return g.Wait()
 }
 
 // Close implements connectors.SinkTask.
