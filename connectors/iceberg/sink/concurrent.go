@@ -3,7 +3,7 @@ package sink
 import (
 	"context"
 	"errors"
-	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -19,11 +19,24 @@ const (
 	smallCommitBytes = 1 << 20
 )
 
-func commitsAtOnce(due []*target) int {
-	if slices.ContainsFunc(due, func(tgt *target) bool { return tgt.Held()+tgt.queue.bytes > smallCommitBytes }) {
-		return writersAtOnce
+// commitAll commits tables concurrently. Small and large commits have separate limits, so that one
+// table's load does not slow down all other tables.
+func commitAll(ctx context.Context, due []*target) error {
+	var small, large []*target
+	for _, tgt := range due {
+		if tgt.Held()+tgt.queue.bytes > smallCommitBytes {
+			large = append(large, tgt)
+		} else {
+			small = append(small, tgt)
+		}
 	}
-	return requestsAtOnce
+	commit := func(tgt *target) error { return tgt.commit(ctx) }
+	var largeErr error
+	var running sync.WaitGroup
+	running.Go(func() { largeErr = each(large, writersAtOnce, commit) })
+	smallErr := each(small, requestsAtOnce, commit)
+	running.Wait()
+	return gravest(smallErr, largeErr)
 }
 
 // each calls f for all tables, so many at a time, and returns the gravest error.

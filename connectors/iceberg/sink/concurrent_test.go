@@ -8,12 +8,16 @@ import (
 	"net/http/httptest"
 	"path"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/iceberg/icetest"
 	"github.com/millrace/millrace/connectors/iceberg/lake"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 // rowsFor returns the row (1, v) for each of the tables lake.t0, lake.t1 and so on.
@@ -38,6 +42,54 @@ func openBehind(t *testing.T, r *icetest.REST, handler http.HandlerFunc) *task {
 	front := httptest.NewServer(handler)
 	t.Cleanup(front.Close)
 	return open(t, r, CatalogURI, front.URL)
+}
+
+// commitCounter counts the commits in flight. It holds them until requestsAtOnce have met.
+type commitCounter struct {
+	catalog http.Handler
+	met     context.Context //nolint:containedctx // it also ends the wait of a failing test
+	meet    func()
+
+	mu             sync.Mutex // guards: inFlight, most
+	inFlight, most int
+}
+
+func newCommitCounter(t *testing.T, catalog http.Handler) *commitCounter {
+	met, meet := context.WithDeadline(t.Context(), testkit.Deadline(30*time.Second))
+	t.Cleanup(meet)
+	return &commitCounter{catalog: catalog, met: met, meet: meet}
+}
+
+func (c *commitCounter) add(n int) (most int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.inFlight += n
+	c.most = max(c.most, c.inFlight)
+	return c.most
+}
+
+func (c *commitCounter) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodPost {
+		if c.add(1) >= requestsAtOnce {
+			c.meet()
+		}
+		<-c.met.Done()
+		c.add(-1)
+	}
+	c.catalog.ServeHTTP(w, r)
+}
+
+func TestLargeCommitLeavesSmallOnesConcurrent(t *testing.T) {
+	t.Parallel()
+	const count = 2 * requestsAtOnce
+	r := icetest.NewREST(t)
+	mustWrite(t, open(t, r), 0, rowsFor(count, "a")...)
+	commits, events := newCommitCounter(t, r), rowsFor(count, "b")
+	events[0].After[1] = text(strings.Repeat("b", 2*smallCommitBytes))
+	mustWrite(t, openBehind(t, r, commits.ServeHTTP), count, events...)
+	if most := commits.add(0); most < requestsAtOnce || most > requestsAtOnce+1 {
+		t.Errorf("%d commits were in flight, want %d small ones and at most one more", most, requestsAtOnce)
+	}
 }
 
 // The worker repeats a Flush after an outage. The fenced table must not get that second chance.

@@ -418,7 +418,7 @@ func (t *task) Flush(ctx context.Context) error {
 		return failure(t.tidy(ctx))
 	}
 	began := time.Now()
-	if err := each(due, commitsAtOnce(due), func(tgt *target) error { return tgt.commit(ctx) }); err != nil {
+	if err := commitAll(ctx, due); err != nil {
 		return renewLogin(failure(err))
 	}
 	if err := t.noteMarks(ctx, due); err != nil {
