@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -39,25 +41,33 @@ func (t *task) withStored(ctx context.Context, name string, f func(*lake.Table) 
 	return f(tbl)
 }
 
-// readStored calls read concurrently for those tables that exist, and returns the results by name.
+// eachStored is withStored for several tables, with concurrent calls of f. An error ends all.
+func (t *task) eachStored(
+	ctx context.Context, names []string, f func(ctx context.Context, name string, tbl *lake.Table) error,
+) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(requestsAtOnce)
+	for _, name := range names {
+		g.Go(func() error {
+			return t.withStored(ctx, name, func(tbl *lake.Table) error { return f(ctx, name, tbl) })
+		})
+	}
+	return g.Wait()
+}
+
+// readStored calls read for those tables that exist, and returns the results by name.
 func readStored[T any](
 	ctx context.Context, t *task, names []string, read func(name string, tbl *lake.Table) (T, error),
 ) (map[string]T, error) {
 	var mu sync.Mutex // guards: results, and orders the calls of read
 	results := map[string]T{}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(requestsAtOnce)
-	for _, name := range names {
-		g.Go(func() error {
-			return t.withStored(ctx, name, func(tbl *lake.Table) (err error) {
-				mu.Lock()
-				defer mu.Unlock()
-				results[name], err = read(name, tbl)
-				return err
-			})
-		})
-	}
-	if err := g.Wait(); err != nil {
+	err := t.eachStored(ctx, names, func(_ context.Context, name string, tbl *lake.Table) (err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		results[name], err = read(name, tbl)
+		return err
+	})
+	if err != nil {
 		return nil, err
 	}
 	return results, nil
@@ -87,14 +97,11 @@ func (*task) ExpectTables(context.Context, []string) error { return nil }
 
 // WriteOwners implements follow.Ledger.
 func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {
-	for name, o := range owners {
-		text, _ := json.Marshal(o) // it has only text and booleans
-		set := func(tbl *lake.Table) error { return failure(tbl.SetProperty(ctx, ownerProperty, string(text))) }
-		if err := t.withStored(ctx, name, set); err != nil {
-			return err
-		}
-	}
-	return nil
+	names := slices.Collect(maps.Keys(owners))
+	return t.eachStored(ctx, names, func(ctx context.Context, name string, tbl *lake.Table) error {
+		text, _ := json.Marshal(owners[name]) // it has only text and booleans
+		return failure(tbl.SetProperty(ctx, ownerProperty, string(text)))
+	})
 }
 
 // HasTable implements follow.Ledger.
