@@ -24,8 +24,6 @@ type RoundTrips struct {
 	// RequestsPerTable is set for a target that needs requests for each table, which the sink must
 	// send concurrently.
 	RequestsPerTable int
-	// WarmOnly leaves out the first batch of a task, for a sink that opens its tables one by one.
-	WarmOnly bool
 	// WholeRows is set for a sink that takes no update without all columns.
 	WholeRows bool
 }
@@ -74,7 +72,7 @@ func (c RoundTrips) Run(t *testing.T) {
 		one, many := counts[0][use], counts[1][use]
 		t.Logf("a task's %s batch: %d round trips for one table, %d for %d", name, one.Serial, many.Serial, c.Tables)
 		most := one.Serial + spareRoundTrips + c.Tables*c.RequestsPerTable/4
-		if many.Serial > most && (use > 0 || !c.WarmOnly) {
+		if many.Serial > most {
 			t.Errorf("want at most %d; the requests begin with\n%s", most, strings.Join(many.Samples, "\n"))
 		}
 	}

@@ -47,6 +47,12 @@ func newFile(df iceberg.DataFile, upTo uint32) *dataFile {
 // before.
 func (t *Table) look(ctx context.Context) error {
 	t.head = headOf(t.tbl)
+	preloaded := t.preloaded
+	t.preloaded = nil
+	if preloaded != nil && t.finds() {
+		t.files = preloaded
+		return nil
+	}
 	if t.head != 0 && t.finds() {
 		err := t.plan(ctx)
 		t.unsure = t.unsure || err != nil // a commit with some files missing would leave old rows
@@ -55,6 +61,20 @@ func (t *Table) look(ctx context.Context) error {
 	t.forget(t.files)
 	t.files = map[string]*dataFile{}
 	return nil
+}
+
+// Preload reads the manifests and deletes that the first SetKey with a key would read. It lets a
+// caller wait for several tables at once. After an error, SetKey reads them itself.
+func (t *Table) Preload(ctx context.Context) error {
+	if t.KeyIsSet() || headOf(t.tbl) == 0 || t.opts.Deletes == Equality {
+		return nil
+	}
+	err := t.plan(ctx)
+	if err == nil {
+		t.preloaded = t.files
+	}
+	t.files = nil
+	return err
 }
 
 // finds reports whether the table has to find old rows in committed files.

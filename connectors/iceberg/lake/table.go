@@ -71,6 +71,8 @@ type Table struct {
 	head  int64
 	files map[string]*dataFile
 	marks *marks
+	// preloaded has the files that Preload has read for tbl, until SetKey takes them.
+	preloaded map[string]*dataFile
 
 	// Changes that are not committed yet.
 	changed  map[Key]change
@@ -135,7 +137,7 @@ func (t *Table) use(tbl *table.Table) (err error) {
 	t.arrow, err = table.SchemaToArrowSchemaWithOptions(tbl.Schema(), table.ArrowSchemaOptions{
 		IncludeFieldIDs: true, TableProperties: tbl.Properties(),
 	})
-	t.tbl = tbl
+	t.tbl, t.preloaded = tbl, nil
 	return err
 }
 

@@ -55,6 +55,7 @@ func (t *task) Locate(ctx context.Context, sample *record.Record) (string, *reco
 
 // release commits a table's changes and closes it, so that its next use loads it again.
 func (t *task) release(ctx context.Context, name string) error {
+	t.ahead.close(name)
 	tgt := t.tables[name]
 	if tgt == nil {
 		return nil

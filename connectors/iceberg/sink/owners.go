@@ -92,7 +92,8 @@ func (t *task) TableOf(r *record.Record) string {
 	return t.namer.Name(c.Table, r.Topic)
 }
 
-// ExpectTables implements follow.Forecaster. A table stays open after its first row.
+// ExpectTables implements follow.Forecaster. Put loads the tables itself, because it
+// needs their records to know which have a key.
 func (*task) ExpectTables(context.Context, []string) error { return nil }
 
 // WriteOwners implements follow.Ledger.

@@ -111,7 +111,7 @@ func TestRoundTrips(t *testing.T) {
 	defer reader.Close()
 	connectortest.RoundTrips{
 		Server: strings.TrimPrefix(catalog, "http://"), Column: columnIn(reader), Tables: 32,
-		RequestsPerTable: 3, WarmOnly: true, WholeRows: true,
+		RequestsPerTable: 3, WholeRows: true,
 		Open: func(t testing.TB, tc connectors.TaskContext, addr string) connectors.SinkTask {
 			maps.Copy(tc.Config, config)
 			tc.Config[catalogPrefix+"uri"] = "http://" + addr

@@ -43,12 +43,7 @@ func (t *task) target(ctx context.Context, name string, c *record.ChangeEvent) (
 		return tgt, nil
 	}
 	ident := strings.Split(name, ".")
-	opts := lake.Options{
-		Connector: t.tc.Connector, Epoch: t.tc.Epoch, Deletes: lake.Deletes(t.v.String(DeleteMode)), Memory: &t.memory,
-		Mine: t.isMine, Logger: t.tc.Logger, Moved: t.tc.Moved,
-		OrphanAge: orphanAge(t.v),
-	}
-	tbl, err := lake.Open(ctx, t.cat, ident, opts)
+	tbl, err := t.openTable(ctx, name)
 	if lake.IsMissing(err) {
 		if c == nil || c.Op == record.OpDelete || c.Op == record.OpTruncate {
 			return nil, nil
@@ -62,7 +57,7 @@ func (t *task) target(ctx context.Context, name string, c *record.ChangeEvent) (
 		if err := t.create(ctx, ident, c); err != nil {
 			return nil, err
 		}
-		tbl, err = lake.Open(ctx, t.cat, ident, opts)
+		tbl, err = t.openTable(ctx, name)
 	}
 	if err != nil {
 		return nil, failure(err)
@@ -75,6 +70,22 @@ func (t *task) target(ctx context.Context, name string, c *record.ChangeEvent) (
 	t.tables[name], tgt.next, tgt.queue.shape = tgt, map[lane]int64{}, t.follower.Shape
 	tgt.reportUnfilled(t)
 	return tgt, nil
+}
+
+// openTable returns a table that the present batch has loaded ahead, or else loads it.
+func (t *task) openTable(ctx context.Context, name string) (*lake.Table, error) {
+	if tbl := t.ahead.take(name); tbl != nil {
+		return tbl, nil
+	}
+	return lake.Open(ctx, t.cat, strings.Split(name, "."), t.writerOptions())
+}
+
+func (t *task) writerOptions() lake.Options {
+	return lake.Options{
+		Connector: t.tc.Connector, Epoch: t.tc.Epoch, Deletes: lake.Deletes(t.v.String(DeleteMode)), Memory: &t.memory,
+		Mine: t.isMine, Logger: t.tc.Logger, Moved: t.tc.Moved,
+		OrphanAge: orphanAge(t.v),
+	}
 }
 
 // createdBy is the property that names the connector that has created a table.

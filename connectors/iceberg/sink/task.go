@@ -25,6 +25,7 @@ type task struct {
 	cat      *lake.Catalog
 	memory   lake.Memory
 	tables   map[string]*target
+	ahead    tablesAhead
 	events   tables.Reader
 	keys     tables.Keys
 	owners   *tables.Owners
@@ -220,6 +221,8 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 	if err != nil {
 		return renewLogin(err)
 	}
+	t.ahead = t.loadAhead(ctx, records)
+	defer t.ahead.closeAll()
 	for {
 		again, err := t.read(ctx, records)
 		if blocked, ok := errors.AsType[*connectors.BlockedError](err); ok {
