@@ -64,7 +64,7 @@ func TestStatusNamesTheLimit(t *testing.T) {
 		t.Parallel()
 		const rows = 300_000
 		source, n := sourceServer(t, "postgres")(t), startNode(t)
-		tg := newTarget(t, "postgres", source)
+		tg := newSlowTarget(t, "postgres")
 		slow := func(seconds string) {
 			execute(t, tg.sql.db, "CREATE OR REPLACE FUNCTION public.slow(int) RETURNS bool IMMUTABLE "+
 				"LANGUAGE plpgsql AS 'BEGIN RETURN $1 % 20 <> 0 OR pg_sleep("+seconds+") IS NOT NULL; END'")
@@ -172,7 +172,7 @@ func TestChangesOvertakeAReload(t *testing.T) {
 	t.Parallel()
 	const rows = 150_000
 	source, n := sourceServer(t, "mariadb")(t), startNode(t)
-	tg := newTarget(t, "postgres", source)
+	tg := newSlowTarget(t, "postgres")
 	execute(t, source.db, "CREATE TABLE notes (id int PRIMARY KEY, note text)")
 	execute(t, source.db, "CREATE TABLE other (id int PRIMARY KEY)")
 	fillNotes(t, source, "notes", 1, rows)

@@ -41,6 +41,15 @@ func TestParallelWritesKeepTheSum(t *testing.T) {
 	}
 }
 
+// newSlowTarget returns a SQL target whose transactions may take long. In PostgreSQL it has a server of
+// its own, because a source starts only after all older transactions of its server have ended.
+func newSlowTarget(t *testing.T, kind string) target {
+	if kind == "postgres" {
+		return sqlTarget(t, postgresDatabaseOn(t, testkit.PostgresInstance(t), ""))
+	}
+	return newTarget(t, kind, nil)
+}
+
 // slowDown adds a second unique index, and lets each write wait as for a cold page. In MariaDB only a
 // trigger can wait. The sink would find it at the table's next event, so removeTrigger drops it.
 func slowDown(t *testing.T, target *database) (removeTrigger func()) {
@@ -56,7 +65,7 @@ func slowDown(t *testing.T, target *database) (removeTrigger func()) {
 
 func keepSumThroughFaults(t *testing.T, kind string) {
 	c := startSplitCluster(t, 1, "a", "b")
-	c.tg = newTarget(t, kind, c.source)
+	c.tg = newSlowTarget(t, kind)
 	c.write("CREATE TABLE accounts (id int PRIMARY KEY, amount int, seat int UNIQUE)",
 		"INSERT INTO accounts SELECT n, 0, n FROM generate_series(0, 4999) n")
 	c.startCopy("", `every: "off"`)
