@@ -1,6 +1,10 @@
 package connectors
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/millrace/millrace/connectors/configdef"
+)
 
 // Finding is a problem that leaves a task's output incomplete or wrong while the task keeps running, such as a table
 // that the user may not read. The status of the connector shows it until the task withdraws it.
@@ -13,8 +17,10 @@ type Finding struct {
 	// Action it says only what the user must do besides, and may be empty.
 	Fix string
 	// PipelineFix, if set, replaces Fix in a pipeline. It is for a fix that differs there by more than
-	// the name of a key. A connector in another program reports only Fix.
+	// the name of a key.
 	PipelineFix string `json:",omitempty"`
+	// Mentions has the config keys that these texts name. WithMessage and WithFix set it.
+	Mentions configdef.Mentions `json:",omitzero"`
 	// Code is the kind of problem. Programs decide by it, never by Message.
 	Code Code `json:",omitempty"`
 	// Action is the part of the fix that a command of Millrace does.
@@ -23,6 +29,25 @@ type Finding struct {
 	Source string `json:",omitempty"`
 	// Routine marks a plan's note that every such pipeline gets, and that needs no decision.
 	Routine bool `json:",omitempty"`
+}
+
+// WithMessage returns the finding with a formatted Message. Name a config key with a configdef.Ref.
+func (f Finding) WithMessage(format string, args ...any) Finding {
+	f.Message = f.Mentions.Sprintf(format, args...)
+	return f
+}
+
+// WithFix is like WithMessage, for Fix.
+func (f Finding) WithFix(format string, args ...any) Finding {
+	f.Fix = f.Mentions.Sprintf(format, args...)
+	return f
+}
+
+// Redact returns the finding after hide has removed the secrets from each text that can quote one.
+func (f Finding) Redact(hide func(string) string) Finding {
+	f.Message, f.Fix, f.PipelineFix = hide(f.Message), hide(f.Fix), hide(f.PipelineFix)
+	f.Mentions = f.Mentions.Map(hide)
+	return f
 }
 
 // Action is a fix that Millrace can do. Its command differs between plain connectors and pipelines,

@@ -10,7 +10,7 @@ import (
 // connector's config. Wrap it with %w: that text is lost when the error becomes a string.
 type PipelineError interface {
 	error
-	// PipelineText replaces the result of Error. It may name the connector's keys.
+	// PipelineText replaces the result of Error.
 	PipelineText() string
 }
 
@@ -81,6 +81,14 @@ func (e *Error) PipelineText() string {
 		lines[i] = p.PipelineMessage(p.Key)
 	}
 	return strings.Join(lines, "\n")
+}
+
+// Mentions returns the keys in PipelineText.
+func (e *Error) Mentions() (m Mentions) {
+	for _, p := range e.Problems {
+		m = m.Join(p.Mentions).Join(compareMasked(p.PipelineMessage(p.Key), p.PipelineMessage(mask(p.Key))))
+	}
+	return m
 }
 
 // PipelineDetail returns the free text of the problem for the user of a pipeline: the cause, or the

@@ -20,6 +20,8 @@ type Problem struct {
 	Suggestion string `json:",omitempty"`
 	// InPipeline, if set, replaces Cause for the user of a pipeline. Without a Kind, it replaces Message.
 	InPipeline string `json:",omitempty"`
+	// Mentions has the keys that the free text names.
+	Mentions Mentions `json:",omitzero"`
 }
 
 // ProblemKind is one of the standard forms of a Problem.
@@ -42,9 +44,19 @@ func Invalid(key, shown, cause string) Problem {
 	return Problem{Kind: InvalidValue, Value: shown, Cause: cause}.WithKey(key)
 }
 
-// InvalidBecause is Invalid with an error as the cause. It keeps the error's text for pipelines.
+// InvalidBecause is Invalid with an error as the cause. It keeps the error's mentions, and its text
+// for pipelines.
 func InvalidBecause(key, shown string, cause error) Problem {
-	p := Invalid(key, shown, cause.Error())
+	return Invalid(key, shown, cause.Error()).because(cause)
+}
+
+// UnusableBecause is like InvalidBecause, but its message does not quote the value.
+func UnusableBecause(key, shown string, cause error) Problem {
+	return Unusable(key, shown, cause.Error()).because(cause)
+}
+
+func (p Problem) because(cause error) Problem {
+	p.Mentions = MentionsOf(cause)
 	if text := PipelineText(cause); text != p.Cause {
 		p.InPipeline = text
 	}
@@ -79,9 +91,16 @@ func (p Problem) WithKey(key string) Problem {
 	return p
 }
 
+// WithMessage returns the problem with a formatted Message, whose arguments may be Refs.
+func (p Problem) WithMessage(format string, args ...any) Problem {
+	p.Message = p.Mentions.Sprintf(format, args...)
+	return p
+}
+
 // Redact returns the problem after hide has removed the secrets from each text that can quote one.
 func (p Problem) Redact(hide func(string) string) Problem {
 	p.Value, p.Message, p.Cause, p.InPipeline = hide(p.Value), hide(p.Message), hide(p.Cause), hide(p.InPipeline)
+	p.Mentions = p.Mentions.Map(hide)
 	return p
 }
 

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // Unknown replaces each part of a text that is not constant.
@@ -26,6 +28,26 @@ type Message struct {
 	File string
 	Line int
 	Text string
+	// Mentions has the keys that the author has passed as a configdef.Ref, to a function that keeps
+	// them.
+	Mentions configdef.Mentions
+}
+
+// evaluate encloses each configdef.Ref in these.
+const refStart, refEnd = "\uE000", "\uE001"
+
+var withoutRefs = strings.NewReplacer(refStart, "", refEnd, "")
+
+func newMessage(file string, line int, evaluated string) Message {
+	parts := strings.Split(evaluated, refStart)
+	text := parts[0]
+	var spans []configdef.Span
+	for _, part := range parts[1:] {
+		key, rest, _ := strings.Cut(part, refEnd)
+		spans = append(spans, configdef.Span{Start: len(text), End: len(text) + len(key)})
+		text += key + rest
+	}
+	return Message{file, line, text, configdef.NewMentions(text, spans)}
 }
 
 // Scan returns the texts with a space in directories of the repository. It skips tests, log lines and
@@ -115,10 +137,10 @@ func (f *file) messages(set *token.FileSet) (found []Message) {
 			return true
 		}
 		text := f.evaluate(n.(ast.Expr))
-		isPart := n.Pos() < outerEnd && (strings.Contains(outer, text) || verb.MatchString(text))
+		isPart := n.Pos() < outerEnd && (strings.Contains(outer, withoutRefs.Replace(text)) || verb.MatchString(text))
 		if strings.Contains(text, " ") && !isPart {
-			outer, outerEnd = text, n.End()
-			found = append(found, Message{f.name, set.Position(n.Pos()).Line, text})
+			outer, outerEnd = withoutRefs.Replace(text), n.End()
+			found = append(found, newMessage(f.name, set.Position(n.Pos()).Line, text))
 		}
 		return true
 	})
@@ -167,10 +189,19 @@ func (f *file) evaluate(e ast.Expr) string {
 			return f.evaluate(name.Value)
 		}
 	case *ast.CallExpr:
-		for i, arg := range e.Args {
-			if format := f.evaluate(arg); verb.MatchString(format) {
-				return f.format(format, e.Args[i+1:])
-			}
+		return f.evaluateCall(e)
+	}
+	return Unknown
+}
+
+func (f *file) evaluateCall(call *ast.CallExpr) string {
+	function, isQualified := call.Fun.(*ast.SelectorExpr)
+	if isQualified && hasName(function.X, "configdef") && hasName(function.Sel, "Ref") {
+		return refStart + f.evaluate(call.Args[0]) + refEnd
+	}
+	for i, arg := range call.Args {
+		if format := f.evaluate(arg); verb.MatchString(format) {
+			return f.format(format, call.Args[i+1:], isQualified && hasName(function.X, "fmt", "fault"))
 		}
 	}
 	return Unknown
@@ -183,7 +214,8 @@ func (f *file) lookUp(dir, name string) string {
 	return Unknown
 }
 
-func (f *file) format(format string, args []ast.Expr) string {
+// format fills in the arguments. With losesRefs, only a wrapped error keeps its marks.
+func (f *file) format(format string, args []ast.Expr, losesRefs bool) string {
 	position := 0
 	return verb.ReplaceAllStringFunc(format, func(v string) string {
 		if v == "%%" {
@@ -197,8 +229,11 @@ func (f *file) format(format string, args []ast.Expr) string {
 		if position <= len(args) {
 			text = f.evaluate(args[position-1])
 		}
+		if losesRefs && !strings.HasSuffix(v, "w") {
+			text = withoutRefs.Replace(text)
+		}
 		if strings.HasSuffix(v, "q") {
-			return strconv.Quote(text)
+			return `"` + text + `"`
 		}
 		return text
 	})
