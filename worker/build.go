@@ -254,7 +254,7 @@ func noteRetries(
 		}
 		progress.Retried()
 		why = forUser(why)
-		if live.Retrying(why.Error()) {
+		if live.RetryingAfter(why) {
 			log.Warn("an operation failed; the task retries it (errors.retry.timeout)", "err", why)
 		}
 	}

@@ -479,6 +479,7 @@ func (w *Worker) start(ctx context.Context, k unitKey, a *clusterv1.Assignment, 
 		default:
 		}
 		s.Trace = secrets.Text(s.Trace)
+		s.Mentions = health.MentionsMessage(health.MentionsOf(s.Mentions).Map(secrets.Text))
 		w.status.set(s)
 	}
 	u.Gate.Set(a.TargetState == clusterv1.TargetState_TARGET_STATE_PAUSED)

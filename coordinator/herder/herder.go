@@ -329,7 +329,7 @@ func problemsWithin(
 				// Whoever reads the message must see which key it is about.
 				if x.Kind == "" && !strings.Contains(x.Message, x.Key) {
 					r.problems[i] = configdef.Unusable(x.Key, x.Value, x.Message)
-					r.problems[i].InPipeline = x.InPipeline
+					r.problems[i].InPipeline, r.problems[i].Mentions = x.InPipeline, x.Mentions
 				}
 			}
 			return append(problems, r.problems...), r.keys

@@ -185,16 +185,19 @@ func (r Redactor) Error(err error) error {
 	if err == nil || r.Text(err.Error()) == err.Error() {
 		return err
 	}
-	return &redacted{err, r.Text(err.Error())}
+	return &redacted{err, r.Text(err.Error()), configdef.MentionsOf(err).Map(r.Text)}
 }
 
 type redacted struct {
-	err  error
-	text string
+	err      error
+	text     string
+	mentions configdef.Mentions
 }
 
 func (e *redacted) Error() string { return e.text }
 func (e *redacted) Unwrap() error { return e.err }
+
+func (e *redacted) Mentions() configdef.Mentions { return e.mentions }
 
 // Parse resolves a config and reads it by spec. What it finds wrong shows no secrets.
 func Parse(spec *configdef.Spec, given map[string]string) (v configdef.Values, resolved map[string]string, problems []configdef.Problem) {

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/format/redact"
 )
 
@@ -76,7 +77,7 @@ func (s *Secrets) Error(err error) error {
 		return nil
 	}
 	if text := err.Error(); s.Text(text) != text {
-		return &redacted{err, s.Text(text)}
+		return &redacted{err, s.Text(text), configdef.MentionsOf(err).Map(s.Text)}
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/kafka"
@@ -539,7 +540,8 @@ func (x *bench) odd(ctx context.Context) error {
 			if bytes.Equal(v, nil) {
 				v = []byte("null")
 			}
-			return fmt.Errorf("the value %s fails the whole task (%w): reject only the record, so that errors.tolerance and the dead letter queue work", v, err)
+			return configdef.Errorf("the value %s fails the whole task (%w): reject only the record, so that %s and the "+
+				"dead letter queue work", v, err, configdef.Ref("errors.tolerance"))
 		}
 	}
 	return x.flush(ctx, task)

@@ -24,6 +24,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/host/fileowner"
+	"github.com/millrace/millrace/proto/connector/codec"
 	connectorv1 "github.com/millrace/millrace/proto/connector/v1"
 	"github.com/millrace/millrace/worker/plugin"
 )
@@ -457,7 +458,9 @@ func (h home) validate(ctx context.Context, config map[string]string) []configde
 	var out []configdef.Problem
 	for _, k := range r.Keys {
 		for _, e := range k.Errors {
-			out = append(out, decodeProblem(k.Name, config[k.Name], e))
+			problem := decodeProblem(k.Name, config[k.Name], e)
+			problem.Mentions = codec.MentionsOf(k.Mentions)
+			out = append(out, problem)
 		}
 	}
 	return out

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/proto/connector/codec"
 	connectorv1 "github.com/millrace/millrace/proto/connector/v1"
 )
@@ -182,7 +183,7 @@ func failure(f *connectorv1.Failure, log *slog.Logger) error {
 	if f.Trace != "" {
 		log.Debug("the plugin has failed", "trace", f.Trace)
 	}
-	err := errors.New(f.Message)
+	err := remoteError(f.Message, f.Mentions)
 	if f.Code != "" || f.Action != "" {
 		err = connectors.WithCode(err, connectors.Code(f.Code), connectors.Action(f.Action))
 	}
@@ -196,4 +197,17 @@ func failure(f *connectorv1.Failure, log *slog.Logger) error {
 }
 
 // plain is the message of a program's answer without gRPC's words around it.
-func plain(err error) error { return errors.New(status.Convert(err).Message()) }
+func plain(err error) error {
+	s := status.Convert(err)
+	for _, detail := range s.Details() {
+		if mentions, ok := detail.(*connectorv1.Mentions); ok {
+			return remoteError(s.Message(), mentions)
+		}
+	}
+	return errors.New(s.Message())
+}
+
+// remoteError returns an error of a program. mentions may be nil.
+func remoteError(text string, mentions *connectorv1.Mentions) error {
+	return configdef.WithMentions(errors.New(text), codec.MentionsOf(mentions))
+}

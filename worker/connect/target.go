@@ -180,7 +180,7 @@ func (t *target) blame(bad []*connectorv1.BadRecord, f *connectorv1.Failure) err
 	}
 	var all []error
 	for _, b := range bad {
-		all = append(all, &connectors.RecordError{Index: int(b.Index), Err: errors.New(b.Reason)})
+		all = append(all, &connectors.RecordError{Index: int(b.Index), Err: remoteError(b.Reason, b.Mentions)})
 	}
 	return errors.Join(all...)
 }

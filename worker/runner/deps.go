@@ -307,7 +307,9 @@ func (t *Topics) Fits(ctx context.Context, m *kafka.Message, compression string)
 		m.Headers = tableevent.Without(m.Headers, tracing.Header)
 		return t.Fits(ctx, m, compression)
 	}
-	return fmt.Errorf("%w: it has %d bytes, but max.message.bytes of topic %s is %d. Raise that (topic.creation.default.max.message.bytes for new topics), or write smaller messages", kafka.ErrTooLarge, size, m.Topic, limit)
+	return configdef.Errorf("%w: it has %d bytes, but max.message.bytes of topic %s is %d. Raise that (%s for new "+
+		"topics), or write smaller messages", kafka.ErrTooLarge, size, m.Topic, limit,
+		configdef.Ref("topic.creation.default.max.message.bytes"))
 }
 
 const (

@@ -77,7 +77,7 @@ func (p *Progress) setFindings(log *slog.Logger, check string, findings []connec
 		known[f] = true
 	}
 	for i, f := range findings {
-		f.Message, f.Fix, f.PipelineFix = p.hide(f.Message), p.hide(f.Fix), p.hide(f.PipelineFix)
+		f = f.Redact(p.hide)
 		hidden[i] = f
 		if !known[f] {
 			log.Warn("the connector has found a problem", "problem", f.Message, "fix", p.fix(f), "code", f.Code)
@@ -107,7 +107,7 @@ func (p *Progress) shownFindings() (list []*clusterv1.Finding) {
 			shown[about] = true
 			list = append(list, &clusterv1.Finding{
 				Table: valid(f.Table), Message: valid(f.Message), Fix: valid(p.fix(f)),
-				Code: valid(string(f.Code)), Action: valid(string(f.Action)),
+				Code: valid(string(f.Code)), Action: valid(string(f.Action)), Mentions: health.MentionsMessage(f.Mentions),
 			})
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
@@ -45,9 +46,14 @@ type HangError struct {
 }
 
 // Error says what hangs, and for how long.
-func (e *HangError) Error() string {
-	return fmt.Sprintf("the task hangs: %s has not returned for %v (task.hang.timeout.ms); the worker aborted the attempt",
-		health.DescribeWait(string(e.On)), e.For.Round(time.Millisecond))
+func (e *HangError) Error() string { return e.describe().Text }
+
+// Mentions returns the key of the limit.
+func (e *HangError) Mentions() configdef.Mentions { return e.describe().Mentions }
+
+func (e *HangError) describe() configdef.Phrase {
+	return configdef.Phrasef("the task hangs: %s has not returned for %v (%s); the worker aborted the attempt",
+		health.DescribeWait(string(e.On)), e.For.Round(time.Millisecond), configdef.Ref("task.hang.timeout.ms"))
 }
 
 // PanicError is the end of an attempt that panicked.
@@ -108,6 +114,8 @@ type Live struct {
 	resending string
 	// refusal is the same for a request that a sink repeats inside a call. Any progress ends it.
 	refusal string
+	// retryKeys and refusalKeys are the mentions of retrying and refusal.
+	retryKeys, refusalKeys configdef.Mentions
 }
 
 type op struct {
@@ -216,6 +224,17 @@ func (l *Live) Retrying(why string) bool {
 	return news
 }
 
+// RetryingAfter is Retrying for an error, which must not be nil. It keeps the keys that the error
+// names.
+func (l *Live) RetryingAfter(cause error) bool {
+	if l != nil {
+		l.mu.Lock()
+		l.retryKeys = configdef.MentionsOf(cause)
+		l.mu.Unlock()
+	}
+	return l.Retrying(cause.Error())
+}
+
 // Resending notes why a sink repeats requests beside the task's loop. Empty: it repeats none.
 func (l *Live) Resending(why string) {
 	if l == nil {
@@ -245,7 +264,7 @@ func (l *Live) Refused(cause error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refusal = cause.Error()
+	l.refusal, l.refusalKeys = cause.Error(), configdef.MentionsOf(cause)
 	l.renewCalls()
 }
 
@@ -377,6 +396,13 @@ func (l *Live) retries() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return cmp.Or(l.retrying, l.resending, l.refusal)
+}
+
+// retryMentions returns the keys that a result of retries may name.
+func (l *Live) retryMentions() configdef.Mentions {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.retryKeys.Join(l.refusalKeys)
 }
 
 // stall is what status says when the attempt has not moved for longer than after.

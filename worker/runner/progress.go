@@ -317,6 +317,7 @@ func (p *Progress) Message() *clusterv1.Progress {
 	}
 	if p.live != nil {
 		m.Retrying = p.hide(p.live.retries())
+		m.RetryingMentions = health.MentionsMessage(p.live.retryMentions().Map(p.hide).Within(m.Retrying))
 		m.Stall = p.live.stall(p.stall, p.gate.Paused(), m.LagRecords)
 	}
 	if p.live != nil && !p.gate.Paused() {

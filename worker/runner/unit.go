@@ -13,8 +13,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
@@ -206,7 +208,7 @@ func (u *Unit) fail(ctx context.Context, err error) {
 	text := trace(err) + u.Progress.wayOut(action)
 	st := func(s *clusterv1.UnitStatus) {
 		s.State, s.Trace, s.Code, s.Action = clusterv1.State_STATE_FAILED, text, string(code), string(action)
-		s.FailedRecord = failedRecordOf(err)
+		s.FailedRecord, s.Mentions = failedRecordOf(err), health.MentionsMessage(configdef.MentionsOf(err).Within(text))
 		s.Failure, s.Attempts, s.MaxAttempts = kind, int32(n), int32(limit)
 	}
 	if !again || limit > 0 && n >= limit {
@@ -366,7 +368,7 @@ func (u *Unit) Up() {
 			s.State = clusterv1.State_STATE_PAUSED
 		}
 		s.Trace, s.Code, s.Action, s.Failure, s.RetryAtUnixMs, s.Move = "", "", "", "", 0, false
-		s.FailedRecord = nil
+		s.FailedRecord, s.Mentions = nil, nil
 		if u.failures == 0 {
 			s.Attempts, s.MaxAttempts = 0, 0
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -21,6 +22,8 @@ type hold struct {
 	// Cause is the error of the message at offset Failed. It is empty if the table is paused or catching up.
 	Cause  string `json:"cause,omitempty"`
 	Failed int64  `json:"failed,omitempty"`
+	// Mentions has the keys that Cause names.
+	Mentions configdef.Mentions `json:"mentions,omitzero"`
 	// Code is that of the error, if it has one.
 	Code connectors.Code `json:"code,omitempty"`
 	// Busy is true if the error may be no fault of the row.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/function/parked"
@@ -142,7 +143,9 @@ func (hr *holder) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause
 	}
 	h.Code, _ = connectors.CodeOf(cause)
 	h.Busy = pipe.IsBusy(cause) || isSuspect(cause)
-	if text := hr.causeText(cause); text != h.Cause || m.Offset != h.Failed {
+	text, mentions := hr.causeText(cause)
+	h.Mentions = mentions
+	if text != h.Cause || m.Offset != h.Failed {
 		h.Cause, h.Row, h.Failed, h.SinceMS = text, rowOf(cause), m.Offset, m.TimestampMS
 		hr.Logger.Info("a table is suspended", "table", t.Name, "topic", m.Topic, "offset", m.Offset)
 		hr.tables.touch(t)
@@ -156,12 +159,14 @@ func (hr *holder) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause
 	return hr.tables.save(ctx)   // I2: before the offset moves past the message
 }
 
-// causeText returns an error's text for notes and the status.
-func (hr *holder) causeText(cause error) string {
+// causeText returns an error's text for notes and the status, and the keys that it names.
+func (hr *holder) causeText(cause error) (string, configdef.Mentions) {
 	if hide := hr.Settings.Dead.Hide; hide != nil {
 		cause = hide(cause)
 	}
-	return parked.CutCause(cause.Error())
+	whole := cause.Error()
+	mentions := configdef.MentionsOf(cause).Within(whole)
+	return parked.CutCause(whole), mentions.Map(parked.CutCause)
 }
 
 // suspendBlocked suspends the table that an error of the batch names. It returns other errors.

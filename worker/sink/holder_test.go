@@ -1,12 +1,17 @@
 package sink
 
 import (
+	"encoding/json"
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/health"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -25,6 +30,30 @@ func newTestHolder() (*holder, *hold) {
 	h := tables.hold(tables.tableOf(m), m)
 	h.Cause, h.Failed = "poison", m.Offset
 	return &holder{Deps: d, tables: tables, requests: &requests{}, hasVirtualPartitions: true}, h
+}
+
+func TestHoldKeepsMentionsOfItsCause(t *testing.T) {
+	hr, h := newTestHolder()
+	hr.catching = true
+	m := streamMessage("a", 5)
+	cause := configdef.Errorf("set %s: %s", configdef.Ref("a.b"), strings.Repeat("long ", 1000))
+	if err := hr.suspend(t.Context(), hr.tables.tableOf(m), m, cause); err != nil {
+		t.Fatal(err)
+	}
+	var restored parked.Hold
+	if note, err := json.Marshal(h); err != nil || json.Unmarshal(note, &restored) != nil {
+		t.Fatalf("cannot store the hold as %s: %v", note, err)
+	}
+	finding, progress := hr.tables.findingOf(hr.tables.tableOf(m), h), hr.tables.progressOf(hr.tables.tableOf(m), 0)
+	for place, spans := range map[string][]configdef.Span{
+		"note":     restored.Mentions.In(restored.Cause),
+		"finding":  finding.Mentions.In(finding.Message),
+		"progress": health.MentionsOf(progress.Mentions).In(progress.Cause),
+	} {
+		if len(spans) != 1 {
+			t.Errorf("the %s has keys at %v, want one", place, spans)
+		}
+	}
 }
 
 func TestEachMessageBelongsToOneReading(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/pipe"
 )
@@ -55,7 +56,7 @@ func (c *catalog) progressOf(t *table, at int64) *clusterv1.TableProgress {
 	}
 	h := t.openHold()
 	if h != nil {
-		p.Cause, p.HeldSinceUnixMs = h.Cause, h.SinceMS
+		p.Cause, p.Mentions, p.HeldSinceUnixMs = h.Cause, health.MentionsMessage(h.Mentions.Within(h.Cause)), h.SinceMS
 		if h.lost {
 			p.Cause = causeLost
 		}
@@ -106,7 +107,8 @@ func (c *catalog) reportHolds(durable func(kafka.TopicPartition) int64) {
 func (c *catalog) findingOf(t *table, h *hold) connectors.Finding {
 	f := connectors.Finding{
 		Code: cmp.Or(h.Code, connectors.CodeTableSuspended), Table: cmp.Or(t.Name, h.target), Source: t.Source,
-		Fix: "correct the cause before Kafka deletes the records; the sink then continues by itself",
+		Fix:      "correct the cause before Kafka deletes the records; the sink then continues by itself",
+		Mentions: h.Mentions,
 	}
 	what, cause := "topic "+t.tp.Topic, h.Cause
 	if h.lost {

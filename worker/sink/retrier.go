@@ -59,7 +59,8 @@ func (r *retrier) postpone(cause error, wasRetry bool, took time.Duration) {
 
 // noteFailure stores why the first change of a key has failed.
 func (r *retrier) noteFailure(k *parkedKey, timeMS int64, failure *rowError) {
-	k.Row, k.Cause, k.SinceMS = failure.row, r.l.holder.causeText(failure), timeMS
+	k.Cause, _ = r.l.holder.causeText(failure) // it quotes the answer of the user's service
+	k.Row, k.SinceMS = failure.row, timeMS
 	k.Busy = isSuspect(failure)
 	k.awaitsUser, k.retryAt = !isSuspect(failure), time.Now().Add(retryDelay.Delay(k.retries))
 	k.retries++

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
@@ -48,6 +49,7 @@ func (f *tableFindings) storedTables(notes map[string]json.RawMessage, tp kafka.
 		}
 		if h := parked.ReadSinkTable(notes, tp.Topic, t.Name).OpenHold(); h != nil && h.Cause != "" {
 			p.State, p.Cause, p.HeldSinceUnixMs = string(api.TableSuspended), h.Cause, h.SinceMS
+			p.Mentions = health.MentionsMessage(h.Mentions)
 		} else if t.Loaded == 0 && t.Begun > t.Ended {
 			p.State = string(api.TableLoading)
 		}

@@ -15,6 +15,8 @@ type Refusal struct {
 	Key, Value string
 	// Cause is a sentence without its full stop. Fix continues it, and may be empty.
 	Cause, Fix string
+	// Mentions has the keys that Cause and Fix name.
+	Mentions configdef.Mentions
 }
 
 // Refusals are the results of a check.
@@ -22,17 +24,18 @@ type Refusals []*Refusal
 
 // Add appends a refusal with a formatted cause, and returns it.
 func (list *Refusals) Add(code connectors.Code, key, value, format string, args ...any) *Refusal {
-	r := &Refusal{Code: code, Key: key, Value: value, Cause: fmt.Sprintf(format, args...)}
+	r := &Refusal{Code: code, Key: key, Value: value}
+	r.Cause = r.Mentions.Sprintf(format, args...)
 	*list = append(*list, r)
 	return r
 }
 
 // Advise sets the fix.
-func (r *Refusal) Advise(format string, args ...any) { r.Fix = fmt.Sprintf(format, args...) }
+func (r *Refusal) Advise(format string, args ...any) { r.Fix = r.Mentions.Sprintf(format, args...) }
 
 // Finding returns the refusal as a finding of a table, or of all tables if table is empty.
 func (r *Refusal) Finding(table string) connectors.Finding {
-	return connectors.Finding{Code: r.Code, Table: table, Message: r.Cause, Fix: r.Fix}
+	return connectors.Finding{Code: r.Code, Table: table, Message: r.Cause, Fix: r.Fix, Mentions: r.Mentions}
 }
 
 // Problems returns the refusals as results of a validation.
@@ -42,7 +45,9 @@ func (list Refusals) Problems() (problems []configdef.Problem) {
 		if r.Fix != "" {
 			message += "; " + r.Fix
 		}
-		problems = append(problems, configdef.Problem{Key: r.Key, Value: r.Value, Message: message + "."})
+		problems = append(problems, configdef.Problem{
+			Key: r.Key, Value: r.Value, Message: message + ".", Mentions: r.Mentions,
+		})
 	}
 	return problems
 }

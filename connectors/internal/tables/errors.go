@@ -3,9 +3,9 @@ package tables
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // TableError is a problem of a whole table, such as a missing table, column, key or privilege. The table's records are
@@ -22,7 +22,7 @@ func (e *TableError) Unwrap() error { return e.Err }
 
 // Errorf returns a *TableError of the target table.
 func Errorf(table, format string, args ...any) error {
-	return &TableError{Table: table, Err: fmt.Errorf(format, args...)}
+	return &TableError{Table: table, Err: configdef.Errorf(format, args...)}
 }
 
 // OfTable marks err as a *TableError of the target table. It returns nil for nil.

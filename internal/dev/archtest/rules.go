@@ -219,7 +219,7 @@ var rules = append([]rule{
 	},
 	{
 		from:  []string{"proto/connector/codec"},
-		allow: []string{"std", "other", "proto/connector/v1", "connectors", "connectors/record"},
+		allow: []string{"std", "other", "proto/connector/v1", "connectors", "connectors/record", "connectors/configdef"},
 		why:   "the codec makes records of messages, for the worker and for the SDK of connectors",
 	},
 	{

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // PartBits is the room for the part in a packed place of a hold's settled rows.
@@ -33,6 +34,8 @@ type Hold struct {
 	Row     string            `json:"row"`
 	SinceMS int64             `json:"since_ms"`
 	Settled map[int64][]int64 `json:"settled"`
+	// Mentions has the keys that Cause names.
+	Mentions configdef.Mentions `json:"mentions"`
 }
 
 // ReadSinkTable returns a table's note, or the zero value if it is missing or damaged.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
@@ -44,6 +45,8 @@ type Problem struct {
 	// Predicate is Message without its subject, if that is the task or connector. A pipeline has other
 	// names for them.
 	Predicate string `json:"-"`
+	// Mentions has the config keys that Message and Fix name.
+	Mentions configdef.Mentions `json:"-"`
 
 	Connector string `json:"connector"`
 	// Task is -1 for a problem of the connector itself.
@@ -151,6 +154,7 @@ func (c Connector) judgeState(u Unit) []Problem {
 	case u.State == "FAILED", u.State == "RESTARTING" && u.Status.GetTrace() != "":
 		cause, _, _ := strings.Cut(strings.TrimSpace(u.Status.GetTrace()), "\n")
 		p = Problem{Kind: Failed, Severity: Error, Message: "has failed: " + cause}
+		p.Mentions = MentionsOf(u.Status.GetMentions())
 		p.Code = cmp.Or(connectors.Code(u.Status.GetCode()), connectors.CodeTaskFailed)
 		p.Action = connectors.Action(u.Status.GetAction())
 		p.Fix = c.advisor().Failure(p.Action)
@@ -169,12 +173,13 @@ func (c Connector) judgeState(u Unit) []Problem {
 		p.Message = "is stalled: it waits for " + DescribeWait(progress.Stall.WaitsFor) + "."
 		if cause, _, _ := strings.Cut(progress.Retrying, "\n"); cause != "" {
 			p.Message += " It retries after this error: " + cause
+			p.Mentions = MentionsOf(progress.RetryingMentions)
 		}
 		p.Fix = "Check that system for outages, locks and overload; see " + c.advisor().LogsCommand()
 	case progress.GetRetrying() != "":
 		cause, _, _ := strings.Cut(progress.Retrying, "\n")
 		p = Problem{Kind: Retrying, Code: connectors.CodeTaskRetrying, Severity: Warning}
-		p.Message = "retries an operation: " + cause
+		p.Message, p.Mentions = "retries an operation: "+cause, MentionsOf(progress.RetryingMentions)
 		p.Fix = "Fix the cause; the task continues by itself."
 		if c.Pipeline != "" {
 			p.Fix = "Fix the cause; the pipeline continues by itself."
@@ -192,7 +197,7 @@ func (c Connector) judgeOutput(u Unit) (list []Problem) {
 	for _, f := range progress.GetFindings() {
 		list = append(list, Problem{
 			Kind: Finding, Severity: Warning, Code: connectors.Code(f.Code), Action: connectors.Action(f.Action),
-			Table: f.Table, Message: f.Message, Fix: f.Fix,
+			Table: f.Table, Message: f.Message, Fix: f.Fix, Mentions: MentionsOf(f.Mentions),
 		})
 	}
 	const clears = " A restart of the task resets this count."
@@ -205,14 +210,15 @@ func (c Connector) judgeOutput(u Unit) (list []Problem) {
 	case c.Tolerates && progress.GetRecordErrors() > 0:
 		rejected.Predicate = fmt.Sprintf("has rejected and dropped %d records since it started (errors.tolerance=all).",
 			progress.RecordErrors)
-		rejected.Fix = "Set errors.deadletterqueue.topic.name to keep such records, or errors.log.enable=true to log the causes." + clears
+		rejected.Fix = rejected.Mentions.Sprintf("Set %s to keep such records, or %s=true to log the causes.%s",
+			configdef.Ref("errors.deadletterqueue.topic.name"), configdef.Ref("errors.log.enable"), clears)
 	default:
 		return list
 	}
 	rejected.Message = u.subject() + " " + rejected.Predicate
 	if c.advisor().Pipeline != "" { // a replay would overwrite newer changes
-		rejected.Fix = "Correct the cause or the records at the source, and remove errors.tolerance from the pipeline's " +
-			"file. millrace apply then loads the tables again."
+		rejected.Fix = rejected.Mentions.Sprintf("Correct the cause or the records at the source, and remove %s from "+
+			"the pipeline's file. millrace apply then loads the tables again.", configdef.Ref("errors.tolerance"))
 	}
 	return append(list, rejected)
 }

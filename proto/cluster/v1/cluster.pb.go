@@ -2680,7 +2680,9 @@ type UnitStatus struct {
 	Code   string `protobuf:"bytes,12,opt,name=code,proto3" json:"code,omitempty"`
 	Action string `protobuf:"bytes,13,opt,name=action,proto3" json:"action,omitempty"`
 	// The record that has caused the error in trace, if one has.
-	FailedRecord  *RecordPosition `protobuf:"bytes,14,opt,name=failed_record,json=failedRecord,proto3" json:"failed_record,omitempty"`
+	FailedRecord *RecordPosition `protobuf:"bytes,14,opt,name=failed_record,json=failedRecord,proto3" json:"failed_record,omitempty"`
+	// The keys in trace.
+	Mentions      *Mentions `protobuf:"bytes,15,opt,name=mentions,proto3" json:"mentions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2813,6 +2815,120 @@ func (x *UnitStatus) GetFailedRecord() *RecordPosition {
 	return nil
 }
 
+func (x *UnitStatus) GetMentions() *Mentions {
+	if x != nil {
+		return x.Mentions
+	}
+	return nil
+}
+
+// Mentions says where a message names config keys, so that a pipeline can show the fields of its file instead. It applies
+// to each text beside it that contains one of its lines. Absent: the texts are shown as they are.
+type Mentions struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Text          string                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	Keys          []*Span                `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Mentions) Reset() {
+	*x = Mentions{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Mentions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Mentions) ProtoMessage() {}
+
+func (x *Mentions) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Mentions.ProtoReflect.Descriptor instead.
+func (*Mentions) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *Mentions) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Mentions) GetKeys() []*Span {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// Span is the range of UTF-8 bytes that a key, or key=value, has in a text. It excludes its end.
+type Span struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Start         int32                  `protobuf:"varint,1,opt,name=start,proto3" json:"start,omitempty"`
+	End           int32                  `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Span) Reset() {
+	*x = Span{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Span) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Span) ProtoMessage() {}
+
+func (x *Span) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Span.ProtoReflect.Descriptor instead.
+func (*Span) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Span) GetStart() int32 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *Span) GetEnd() int32 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
 // RecordPosition is the place of a record in Kafka.
 type RecordPosition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2825,7 +2941,7 @@ type RecordPosition struct {
 
 func (x *RecordPosition) Reset() {
 	*x = RecordPosition{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2837,7 +2953,7 @@ func (x *RecordPosition) String() string {
 func (*RecordPosition) ProtoMessage() {}
 
 func (x *RecordPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2850,7 +2966,7 @@ func (x *RecordPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPosition.ProtoReflect.Descriptor instead.
 func (*RecordPosition) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RecordPosition) GetTopic() string {
@@ -2904,7 +3020,7 @@ type Audit struct {
 
 func (x *Audit) Reset() {
 	*x = Audit{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2916,7 +3032,7 @@ func (x *Audit) String() string {
 func (*Audit) ProtoMessage() {}
 
 func (x *Audit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2929,7 +3045,7 @@ func (x *Audit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Audit.ProtoReflect.Descriptor instead.
 func (*Audit) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Audit) GetAtUnixMs() int64 {
@@ -3040,7 +3156,7 @@ type Difference struct {
 
 func (x *Difference) Reset() {
 	*x = Difference{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3052,7 +3168,7 @@ func (x *Difference) String() string {
 func (*Difference) ProtoMessage() {}
 
 func (x *Difference) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3065,7 +3181,7 @@ func (x *Difference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Difference.ProtoReflect.Descriptor instead.
 func (*Difference) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Difference) GetKind() string {
@@ -3130,7 +3246,7 @@ type Verified struct {
 
 func (x *Verified) Reset() {
 	*x = Verified{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3142,7 +3258,7 @@ func (x *Verified) String() string {
 func (*Verified) ProtoMessage() {}
 
 func (x *Verified) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3155,7 +3271,7 @@ func (x *Verified) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verified.ProtoReflect.Descriptor instead.
 func (*Verified) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Verified) GetTask() int32 {
@@ -3209,7 +3325,7 @@ type FunctionUsage struct {
 
 func (x *FunctionUsage) Reset() {
 	*x = FunctionUsage{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3221,7 +3337,7 @@ func (x *FunctionUsage) String() string {
 func (*FunctionUsage) ProtoMessage() {}
 
 func (x *FunctionUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3234,7 +3350,7 @@ func (x *FunctionUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionUsage.ProtoReflect.Descriptor instead.
 func (*FunctionUsage) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *FunctionUsage) GetName() string {
@@ -3371,7 +3487,7 @@ type FunctionState struct {
 
 func (x *FunctionState) Reset() {
 	*x = FunctionState{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3383,7 +3499,7 @@ func (x *FunctionState) String() string {
 func (*FunctionState) ProtoMessage() {}
 
 func (x *FunctionState) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3396,7 +3512,7 @@ func (x *FunctionState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionState.ProtoReflect.Descriptor instead.
 func (*FunctionState) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *FunctionState) GetName() string {
@@ -3477,7 +3593,7 @@ type CanaryState struct {
 
 func (x *CanaryState) Reset() {
 	*x = CanaryState{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3489,7 +3605,7 @@ func (x *CanaryState) String() string {
 func (*CanaryState) ProtoMessage() {}
 
 func (x *CanaryState) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3502,7 +3618,7 @@ func (x *CanaryState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanaryState.ProtoReflect.Descriptor instead.
 func (*CanaryState) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CanaryState) GetVersion() string {
@@ -3582,7 +3698,7 @@ type ShadowState struct {
 
 func (x *ShadowState) Reset() {
 	*x = ShadowState{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3594,7 +3710,7 @@ func (x *ShadowState) String() string {
 func (*ShadowState) ProtoMessage() {}
 
 func (x *ShadowState) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3607,7 +3723,7 @@ func (x *ShadowState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowState.ProtoReflect.Descriptor instead.
 func (*ShadowState) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ShadowState) GetVersion() string {
@@ -3677,7 +3793,7 @@ type FieldDifference struct {
 
 func (x *FieldDifference) Reset() {
 	*x = FieldDifference{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3689,7 +3805,7 @@ func (x *FieldDifference) String() string {
 func (*FieldDifference) ProtoMessage() {}
 
 func (x *FieldDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3702,7 +3818,7 @@ func (x *FieldDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldDifference.ProtoReflect.Descriptor instead.
 func (*FieldDifference) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *FieldDifference) GetField() string {
@@ -3734,7 +3850,7 @@ type ShadowSample struct {
 
 func (x *ShadowSample) Reset() {
 	*x = ShadowSample{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3862,7 @@ func (x *ShadowSample) String() string {
 func (*ShadowSample) ProtoMessage() {}
 
 func (x *ShadowSample) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3875,7 @@ func (x *ShadowSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowSample.ProtoReflect.Descriptor instead.
 func (*ShadowSample) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ShadowSample) GetTopic() string {
@@ -3823,7 +3939,8 @@ type Progress struct {
 	// Set while the task does not move though there is something to do.
 	Stall *Stall `protobuf:"bytes,10,opt,name=stall,proto3" json:"stall,omitempty"`
 	// Why the task tries something again in place; empty: it does not.
-	Retrying string `protobuf:"bytes,11,opt,name=retrying,proto3" json:"retrying,omitempty"`
+	Retrying         string    `protobuf:"bytes,11,opt,name=retrying,proto3" json:"retrying,omitempty"`
+	RetryingMentions *Mentions `protobuf:"bytes,14,opt,name=retrying_mentions,json=retryingMentions,proto3" json:"retrying_mentions,omitempty"`
 	// Kafka's transaction protocol that the task's producer speaks: 1 or 2; 0: no transactions.
 	TransactionProtocol int32 `protobuf:"varint,12,opt,name=transaction_protocol,json=transactionProtocol,proto3" json:"transaction_protocol,omitempty"`
 	// Of a transform task whose function has run.
@@ -3866,7 +3983,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3878,7 +3995,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3891,7 +4008,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Progress) GetRecordsIn() uint64 {
@@ -3969,6 +4086,13 @@ func (x *Progress) GetRetrying() string {
 		return x.Retrying
 	}
 	return ""
+}
+
+func (x *Progress) GetRetryingMentions() *Mentions {
+	if x != nil {
+		return x.RetryingMentions
+	}
+	return nil
 }
 
 func (x *Progress) GetTransactionProtocol() int32 {
@@ -4119,7 +4243,7 @@ type LoadWait struct {
 
 func (x *LoadWait) Reset() {
 	*x = LoadWait{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4131,7 +4255,7 @@ func (x *LoadWait) String() string {
 func (*LoadWait) ProtoMessage() {}
 
 func (x *LoadWait) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4144,7 +4268,7 @@ func (x *LoadWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWait.ProtoReflect.Descriptor instead.
 func (*LoadWait) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LoadWait) GetSink() string {
@@ -4211,7 +4335,7 @@ type RecentWork struct {
 
 func (x *RecentWork) Reset() {
 	*x = RecentWork{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4223,7 +4347,7 @@ func (x *RecentWork) String() string {
 func (*RecentWork) ProtoMessage() {}
 
 func (x *RecentWork) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4236,7 +4360,7 @@ func (x *RecentWork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecentWork.ProtoReflect.Descriptor instead.
 func (*RecentWork) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RecentWork) GetSpanMs() int64 {
@@ -4351,7 +4475,7 @@ type FunctionLoad struct {
 
 func (x *FunctionLoad) Reset() {
 	*x = FunctionLoad{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4363,7 +4487,7 @@ func (x *FunctionLoad) String() string {
 func (*FunctionLoad) ProtoMessage() {}
 
 func (x *FunctionLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4376,7 +4500,7 @@ func (x *FunctionLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionLoad.ProtoReflect.Descriptor instead.
 func (*FunctionLoad) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *FunctionLoad) GetBacklog() int64 {
@@ -4437,7 +4561,7 @@ type WaitingTable struct {
 
 func (x *WaitingTable) Reset() {
 	*x = WaitingTable{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4449,7 +4573,7 @@ func (x *WaitingTable) String() string {
 func (*WaitingTable) ProtoMessage() {}
 
 func (x *WaitingTable) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4462,7 +4586,7 @@ func (x *WaitingTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingTable.ProtoReflect.Descriptor instead.
 func (*WaitingTable) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *WaitingTable) GetTable() string {
@@ -4507,7 +4631,7 @@ type Gap struct {
 
 func (x *Gap) Reset() {
 	*x = Gap{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4519,7 +4643,7 @@ func (x *Gap) String() string {
 func (*Gap) ProtoMessage() {}
 
 func (x *Gap) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4656,7 @@ func (x *Gap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gap.ProtoReflect.Descriptor instead.
 func (*Gap) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Gap) GetId() string {
@@ -4575,7 +4699,7 @@ type Marker struct {
 
 func (x *Marker) Reset() {
 	*x = Marker{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4587,7 +4711,7 @@ func (x *Marker) String() string {
 func (*Marker) ProtoMessage() {}
 
 func (x *Marker) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4600,7 +4724,7 @@ func (x *Marker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Marker.ProtoReflect.Descriptor instead.
 func (*Marker) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Marker) GetPassed() int64 {
@@ -4648,7 +4772,7 @@ type TableNames struct {
 
 func (x *TableNames) Reset() {
 	*x = TableNames{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[53]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4660,7 +4784,7 @@ func (x *TableNames) String() string {
 func (*TableNames) ProtoMessage() {}
 
 func (x *TableNames) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[53]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4673,7 +4797,7 @@ func (x *TableNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableNames.ProtoReflect.Descriptor instead.
 func (*TableNames) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TableNames) GetNames() []string {
@@ -4697,7 +4821,7 @@ type StreamProgress struct {
 
 func (x *StreamProgress) Reset() {
 	*x = StreamProgress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[54]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4709,7 +4833,7 @@ func (x *StreamProgress) String() string {
 func (*StreamProgress) ProtoMessage() {}
 
 func (x *StreamProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[54]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4722,7 +4846,7 @@ func (x *StreamProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamProgress.ProtoReflect.Descriptor instead.
 func (*StreamProgress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *StreamProgress) GetTables() []*TableProgress {
@@ -4763,13 +4887,15 @@ type TableProgress struct {
 	HeldSinceUnixMs int64 `protobuf:"varint,7,opt,name=held_since_unix_ms,json=heldSinceUnixMs,proto3" json:"held_since_unix_ms,omitempty"`
 	// The end of the latest reload after the first load; 0: there was none.
 	ReloadedUnixMs int64 `protobuf:"varint,8,opt,name=reloaded_unix_ms,json=reloadedUnixMs,proto3" json:"reloaded_unix_ms,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The keys in cause.
+	Mentions      *Mentions `protobuf:"bytes,9,opt,name=mentions,proto3" json:"mentions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TableProgress) Reset() {
 	*x = TableProgress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[55]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4781,7 +4907,7 @@ func (x *TableProgress) String() string {
 func (*TableProgress) ProtoMessage() {}
 
 func (x *TableProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[55]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4794,7 +4920,7 @@ func (x *TableProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableProgress.ProtoReflect.Descriptor instead.
 func (*TableProgress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *TableProgress) GetSource() string {
@@ -4853,6 +4979,13 @@ func (x *TableProgress) GetReloadedUnixMs() int64 {
 	return 0
 }
 
+func (x *TableProgress) GetMentions() *Mentions {
+	if x != nil {
+		return x.Mentions
+	}
+	return nil
+}
+
 // SchemaChange tells how the columns of a captured table changed.
 type SchemaChange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4865,7 +4998,7 @@ type SchemaChange struct {
 
 func (x *SchemaChange) Reset() {
 	*x = SchemaChange{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[56]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4877,7 +5010,7 @@ func (x *SchemaChange) String() string {
 func (*SchemaChange) ProtoMessage() {}
 
 func (x *SchemaChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[56]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4890,7 +5023,7 @@ func (x *SchemaChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchemaChange.ProtoReflect.Descriptor instead.
 func (*SchemaChange) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SchemaChange) GetAtUnixMs() int64 {
@@ -4928,7 +5061,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[57]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4940,7 +5073,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[57]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4953,7 +5086,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{57}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Stall) GetWaitsFor() string {
@@ -4984,16 +5117,17 @@ type Finding struct {
 	Table   string `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	// It includes the command of the action.
-	Fix           string `protobuf:"bytes,3,opt,name=fix,proto3" json:"fix,omitempty"`
-	Code          string `protobuf:"bytes,4,opt,name=code,proto3" json:"code,omitempty"`
-	Action        string `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
+	Fix           string    `protobuf:"bytes,3,opt,name=fix,proto3" json:"fix,omitempty"`
+	Code          string    `protobuf:"bytes,4,opt,name=code,proto3" json:"code,omitempty"`
+	Action        string    `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
+	Mentions      *Mentions `protobuf:"bytes,6,opt,name=mentions,proto3" json:"mentions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[58]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5005,7 +5139,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[58]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5018,7 +5152,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{58}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Finding) GetTable() string {
@@ -5054,6 +5188,13 @@ func (x *Finding) GetAction() string {
 		return x.Action
 	}
 	return ""
+}
+
+func (x *Finding) GetMentions() *Mentions {
+	if x != nil {
+		return x.Mentions
+	}
+	return nil
 }
 
 var File_cluster_v1_cluster_proto protoreflect.FileDescriptor
@@ -5264,7 +5405,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06config\x18\x01 \x03(\v2+.millrace.cluster.v1.TaskConfig.ConfigEntryR\x06config\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x92\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcd\x04\n" +
 	"\n" +
 	"UnitStatus\x12-\n" +
 	"\x04unit\x18\x01 \x01(\v2\x19.millrace.cluster.v1.UnitR\x04unit\x12\x14\n" +
@@ -5281,7 +5422,14 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05audit\x18\v \x01(\v2\x1a.millrace.cluster.v1.AuditR\x05audit\x12\x12\n" +
 	"\x04code\x18\f \x01(\tR\x04code\x12\x16\n" +
 	"\x06action\x18\r \x01(\tR\x06action\x12H\n" +
-	"\rfailed_record\x18\x0e \x01(\v2#.millrace.cluster.v1.RecordPositionR\ffailedRecord\"\\\n" +
+	"\rfailed_record\x18\x0e \x01(\v2#.millrace.cluster.v1.RecordPositionR\ffailedRecord\x129\n" +
+	"\bmentions\x18\x0f \x01(\v2\x1d.millrace.cluster.v1.MentionsR\bmentions\"M\n" +
+	"\bMentions\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\x12-\n" +
+	"\x04keys\x18\x02 \x03(\v2\x19.millrace.cluster.v1.SpanR\x04keys\".\n" +
+	"\x04Span\x12\x14\n" +
+	"\x05start\x18\x01 \x01(\x05R\x05start\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\x05R\x03end\"\\\n" +
 	"\x0eRecordPosition\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +
@@ -5377,7 +5525,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x18\n" +
 	"\acurrent\x18\x05 \x01(\tR\acurrent\x12\x16\n" +
-	"\x06shadow\x18\x06 \x01(\tR\x06shadow\"\xbf\r\n" +
+	"\x06shadow\x18\x06 \x01(\tR\x06shadow\"\x8b\x0e\n" +
 	"\bProgress\x12\x1d\n" +
 	"\n" +
 	"records_in\x18\x01 \x01(\x04R\trecordsIn\x12\x1f\n" +
@@ -5393,7 +5541,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06detail\x18\t \x03(\v2).millrace.cluster.v1.Progress.DetailEntryR\x06detail\x120\n" +
 	"\x05stall\x18\n" +
 	" \x01(\v2\x1a.millrace.cluster.v1.StallR\x05stall\x12\x1a\n" +
-	"\bretrying\x18\v \x01(\tR\bretrying\x121\n" +
+	"\bretrying\x18\v \x01(\tR\bretrying\x12J\n" +
+	"\x11retrying_mentions\x18\x0e \x01(\v2\x1d.millrace.cluster.v1.MentionsR\x10retryingMentions\x121\n" +
 	"\x14transaction_protocol\x18\f \x01(\x05R\x13transactionProtocol\x12>\n" +
 	"\bfunction\x18\r \x01(\v2\".millrace.cluster.v1.FunctionUsageR\bfunction\x12\x16\n" +
 	"\x06topics\x18\x14 \x03(\tR\x06topics\x12!\n" +
@@ -5490,7 +5639,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1aW\n" +
 	"\fMarkersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
-	"\x05value\x18\x02 \x01(\v2\x1b.millrace.cluster.v1.MarkerR\x05value:\x028\x01\"\xfb\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x1b.millrace.cluster.v1.MarkerR\x05value:\x028\x01\"\xb6\x02\n" +
 	"\rTableProgress\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12\x14\n" +
@@ -5500,7 +5649,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"rowsLoaded\x12\x18\n" +
 	"\achanges\x18\x06 \x01(\x03R\achanges\x12+\n" +
 	"\x12held_since_unix_ms\x18\a \x01(\x03R\x0fheldSinceUnixMs\x12(\n" +
-	"\x10reloaded_unix_ms\x18\b \x01(\x03R\x0ereloadedUnixMs\"Z\n" +
+	"\x10reloaded_unix_ms\x18\b \x01(\x03R\x0ereloadedUnixMs\x129\n" +
+	"\bmentions\x18\t \x01(\v2\x1d.millrace.cluster.v1.MentionsR\bmentions\"Z\n" +
 	"\fSchemaChange\x12\x1c\n" +
 	"\n" +
 	"at_unix_ms\x18\x01 \x01(\x03R\batUnixMs\x12\x14\n" +
@@ -5509,13 +5659,14 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05Stall\x12\x1b\n" +
 	"\twaits_for\x18\x01 \x01(\tR\bwaitsFor\x12\"\n" +
 	"\rsince_unix_ms\x18\x02 \x01(\x03R\vsinceUnixMs\x12-\n" +
-	"\x13last_record_unix_ms\x18\x03 \x01(\x03R\x10lastRecordUnixMs\"w\n" +
+	"\x13last_record_unix_ms\x18\x03 \x01(\x03R\x10lastRecordUnixMs\"\xb2\x01\n" +
 	"\aFinding\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x10\n" +
 	"\x03fix\x18\x03 \x01(\tR\x03fix\x12\x12\n" +
 	"\x04code\x18\x04 \x01(\tR\x04code\x12\x16\n" +
-	"\x06action\x18\x05 \x01(\tR\x06action*x\n" +
+	"\x06action\x18\x05 \x01(\tR\x06action\x129\n" +
+	"\bmentions\x18\x06 \x01(\v2\x1d.millrace.cluster.v1.MentionsR\bmentions*x\n" +
 	"\vTargetState\x12\x1c\n" +
 	"\x18TARGET_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14TARGET_STATE_RUNNING\x10\x01\x12\x17\n" +
@@ -5551,7 +5702,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(TargetState)(0),         // 0: millrace.cluster.v1.TargetState
 	(State)(0),               // 1: millrace.cluster.v1.State
@@ -5591,48 +5742,50 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*Planned)(nil),          // 35: millrace.cluster.v1.Planned
 	(*TaskConfig)(nil),       // 36: millrace.cluster.v1.TaskConfig
 	(*UnitStatus)(nil),       // 37: millrace.cluster.v1.UnitStatus
-	(*RecordPosition)(nil),   // 38: millrace.cluster.v1.RecordPosition
-	(*Audit)(nil),            // 39: millrace.cluster.v1.Audit
-	(*Difference)(nil),       // 40: millrace.cluster.v1.Difference
-	(*Verified)(nil),         // 41: millrace.cluster.v1.Verified
-	(*FunctionUsage)(nil),    // 42: millrace.cluster.v1.FunctionUsage
-	(*FunctionState)(nil),    // 43: millrace.cluster.v1.FunctionState
-	(*CanaryState)(nil),      // 44: millrace.cluster.v1.CanaryState
-	(*ShadowState)(nil),      // 45: millrace.cluster.v1.ShadowState
-	(*FieldDifference)(nil),  // 46: millrace.cluster.v1.FieldDifference
-	(*ShadowSample)(nil),     // 47: millrace.cluster.v1.ShadowSample
-	(*Progress)(nil),         // 48: millrace.cluster.v1.Progress
-	(*LoadWait)(nil),         // 49: millrace.cluster.v1.LoadWait
-	(*RecentWork)(nil),       // 50: millrace.cluster.v1.RecentWork
-	(*FunctionLoad)(nil),     // 51: millrace.cluster.v1.FunctionLoad
-	(*WaitingTable)(nil),     // 52: millrace.cluster.v1.WaitingTable
-	(*Gap)(nil),              // 53: millrace.cluster.v1.Gap
-	(*Marker)(nil),           // 54: millrace.cluster.v1.Marker
-	(*TableNames)(nil),       // 55: millrace.cluster.v1.TableNames
-	(*StreamProgress)(nil),   // 56: millrace.cluster.v1.StreamProgress
-	(*TableProgress)(nil),    // 57: millrace.cluster.v1.TableProgress
-	(*SchemaChange)(nil),     // 58: millrace.cluster.v1.SchemaChange
-	(*Stall)(nil),            // 59: millrace.cluster.v1.Stall
-	(*Finding)(nil),          // 60: millrace.cluster.v1.Finding
-	nil,                      // 61: millrace.cluster.v1.NodeInfo.LabelsEntry
-	nil,                      // 62: millrace.cluster.v1.Assignment.ConfigEntry
-	nil,                      // 63: millrace.cluster.v1.Function.ScaleEntry
-	nil,                      // 64: millrace.cluster.v1.FunctionVersion.SettingsEntry
-	nil,                      // 65: millrace.cluster.v1.TaskConfig.ConfigEntry
-	nil,                      // 66: millrace.cluster.v1.Audit.SkippedEntry
-	nil,                      // 67: millrace.cluster.v1.Progress.DetailEntry
-	nil,                      // 68: millrace.cluster.v1.Progress.MarkedTablesEntry
-	nil,                      // 69: millrace.cluster.v1.Progress.MissedDeletesEntry
-	nil,                      // 70: millrace.cluster.v1.FunctionLoad.InstancesEntry
-	nil,                      // 71: millrace.cluster.v1.StreamProgress.SyncedEntry
-	nil,                      // 72: millrace.cluster.v1.StreamProgress.MarkersEntry
+	(*Mentions)(nil),         // 38: millrace.cluster.v1.Mentions
+	(*Span)(nil),             // 39: millrace.cluster.v1.Span
+	(*RecordPosition)(nil),   // 40: millrace.cluster.v1.RecordPosition
+	(*Audit)(nil),            // 41: millrace.cluster.v1.Audit
+	(*Difference)(nil),       // 42: millrace.cluster.v1.Difference
+	(*Verified)(nil),         // 43: millrace.cluster.v1.Verified
+	(*FunctionUsage)(nil),    // 44: millrace.cluster.v1.FunctionUsage
+	(*FunctionState)(nil),    // 45: millrace.cluster.v1.FunctionState
+	(*CanaryState)(nil),      // 46: millrace.cluster.v1.CanaryState
+	(*ShadowState)(nil),      // 47: millrace.cluster.v1.ShadowState
+	(*FieldDifference)(nil),  // 48: millrace.cluster.v1.FieldDifference
+	(*ShadowSample)(nil),     // 49: millrace.cluster.v1.ShadowSample
+	(*Progress)(nil),         // 50: millrace.cluster.v1.Progress
+	(*LoadWait)(nil),         // 51: millrace.cluster.v1.LoadWait
+	(*RecentWork)(nil),       // 52: millrace.cluster.v1.RecentWork
+	(*FunctionLoad)(nil),     // 53: millrace.cluster.v1.FunctionLoad
+	(*WaitingTable)(nil),     // 54: millrace.cluster.v1.WaitingTable
+	(*Gap)(nil),              // 55: millrace.cluster.v1.Gap
+	(*Marker)(nil),           // 56: millrace.cluster.v1.Marker
+	(*TableNames)(nil),       // 57: millrace.cluster.v1.TableNames
+	(*StreamProgress)(nil),   // 58: millrace.cluster.v1.StreamProgress
+	(*TableProgress)(nil),    // 59: millrace.cluster.v1.TableProgress
+	(*SchemaChange)(nil),     // 60: millrace.cluster.v1.SchemaChange
+	(*Stall)(nil),            // 61: millrace.cluster.v1.Stall
+	(*Finding)(nil),          // 62: millrace.cluster.v1.Finding
+	nil,                      // 63: millrace.cluster.v1.NodeInfo.LabelsEntry
+	nil,                      // 64: millrace.cluster.v1.Assignment.ConfigEntry
+	nil,                      // 65: millrace.cluster.v1.Function.ScaleEntry
+	nil,                      // 66: millrace.cluster.v1.FunctionVersion.SettingsEntry
+	nil,                      // 67: millrace.cluster.v1.TaskConfig.ConfigEntry
+	nil,                      // 68: millrace.cluster.v1.Audit.SkippedEntry
+	nil,                      // 69: millrace.cluster.v1.Progress.DetailEntry
+	nil,                      // 70: millrace.cluster.v1.Progress.MarkedTablesEntry
+	nil,                      // 71: millrace.cluster.v1.Progress.MissedDeletesEntry
+	nil,                      // 72: millrace.cluster.v1.FunctionLoad.InstancesEntry
+	nil,                      // 73: millrace.cluster.v1.StreamProgress.SyncedEntry
+	nil,                      // 74: millrace.cluster.v1.StreamProgress.MarkersEntry
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	20, // 0: millrace.cluster.v1.VouchRequest.unit:type_name -> millrace.cluster.v1.Unit
 	32, // 1: millrace.cluster.v1.VouchResponse.version:type_name -> millrace.cluster.v1.FunctionVersion
 	12, // 2: millrace.cluster.v1.InfoResponse.nodes:type_name -> millrace.cluster.v1.NodeInfo
 	11, // 3: millrace.cluster.v1.InfoResponse.self:type_name -> millrace.cluster.v1.Self
-	61, // 4: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
+	63, // 4: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
 	12, // 5: millrace.cluster.v1.JoinRequest.node:type_name -> millrace.cluster.v1.NodeInfo
 	10, // 6: millrace.cluster.v1.JoinResponse.info:type_name -> millrace.cluster.v1.InfoResponse
 	21, // 7: millrace.cluster.v1.WorkerMessage.hello:type_name -> millrace.cluster.v1.Hello
@@ -5658,71 +5811,76 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	20, // 27: millrace.cluster.v1.Assignments.removed:type_name -> millrace.cluster.v1.Unit
 	20, // 28: millrace.cluster.v1.Assignment.unit:type_name -> millrace.cluster.v1.Unit
 	0,  // 29: millrace.cluster.v1.Assignment.target_state:type_name -> millrace.cluster.v1.TargetState
-	62, // 30: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
+	64, // 30: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
 	34, // 31: millrace.cluster.v1.Assignment.void_offsets:type_name -> millrace.cluster.v1.VoidOffset
 	29, // 32: millrace.cluster.v1.Assignment.function:type_name -> millrace.cluster.v1.Function
 	32, // 33: millrace.cluster.v1.Function.current:type_name -> millrace.cluster.v1.FunctionVersion
-	63, // 34: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
+	65, // 34: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
 	32, // 35: millrace.cluster.v1.Function.shadow:type_name -> millrace.cluster.v1.FunctionVersion
 	32, // 36: millrace.cluster.v1.Function.fallback:type_name -> millrace.cluster.v1.FunctionVersion
 	32, // 37: millrace.cluster.v1.Function.canary:type_name -> millrace.cluster.v1.FunctionVersion
 	30, // 38: millrace.cluster.v1.Function.hosts:type_name -> millrace.cluster.v1.FunctionHost
 	31, // 39: millrace.cluster.v1.Function.share:type_name -> millrace.cluster.v1.FunctionShare
-	64, // 40: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
+	66, // 40: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
 	33, // 41: millrace.cluster.v1.FunctionVersion.code:type_name -> millrace.cluster.v1.FunctionCode
 	36, // 42: millrace.cluster.v1.Planned.configs:type_name -> millrace.cluster.v1.TaskConfig
-	65, // 43: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
+	67, // 43: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
 	20, // 44: millrace.cluster.v1.UnitStatus.unit:type_name -> millrace.cluster.v1.Unit
 	1,  // 45: millrace.cluster.v1.UnitStatus.state:type_name -> millrace.cluster.v1.State
-	48, // 46: millrace.cluster.v1.UnitStatus.progress:type_name -> millrace.cluster.v1.Progress
-	39, // 47: millrace.cluster.v1.UnitStatus.audit:type_name -> millrace.cluster.v1.Audit
-	38, // 48: millrace.cluster.v1.UnitStatus.failed_record:type_name -> millrace.cluster.v1.RecordPosition
-	40, // 49: millrace.cluster.v1.Audit.differences:type_name -> millrace.cluster.v1.Difference
-	41, // 50: millrace.cluster.v1.Audit.verified:type_name -> millrace.cluster.v1.Verified
-	66, // 51: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
-	45, // 52: millrace.cluster.v1.FunctionState.shadow:type_name -> millrace.cluster.v1.ShadowState
-	44, // 53: millrace.cluster.v1.FunctionState.canary:type_name -> millrace.cluster.v1.CanaryState
-	42, // 54: millrace.cluster.v1.CanaryState.usage:type_name -> millrace.cluster.v1.FunctionUsage
-	42, // 55: millrace.cluster.v1.CanaryState.current:type_name -> millrace.cluster.v1.FunctionUsage
-	46, // 56: millrace.cluster.v1.ShadowState.fields:type_name -> millrace.cluster.v1.FieldDifference
-	47, // 57: millrace.cluster.v1.ShadowState.samples:type_name -> millrace.cluster.v1.ShadowSample
-	67, // 58: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
-	59, // 59: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
-	42, // 60: millrace.cluster.v1.Progress.function:type_name -> millrace.cluster.v1.FunctionUsage
-	43, // 61: millrace.cluster.v1.Progress.function_state:type_name -> millrace.cluster.v1.FunctionState
-	58, // 62: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
-	60, // 63: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
-	56, // 64: millrace.cluster.v1.Progress.streams:type_name -> millrace.cluster.v1.StreamProgress
-	68, // 65: millrace.cluster.v1.Progress.marked_tables:type_name -> millrace.cluster.v1.Progress.MarkedTablesEntry
-	53, // 66: millrace.cluster.v1.Progress.gap:type_name -> millrace.cluster.v1.Gap
-	69, // 67: millrace.cluster.v1.Progress.missed_deletes:type_name -> millrace.cluster.v1.Progress.MissedDeletesEntry
-	51, // 68: millrace.cluster.v1.Progress.function_load:type_name -> millrace.cluster.v1.FunctionLoad
-	52, // 69: millrace.cluster.v1.Progress.waiting_tables:type_name -> millrace.cluster.v1.WaitingTable
-	49, // 70: millrace.cluster.v1.Progress.load_wait:type_name -> millrace.cluster.v1.LoadWait
-	50, // 71: millrace.cluster.v1.Progress.recent_work:type_name -> millrace.cluster.v1.RecentWork
-	70, // 72: millrace.cluster.v1.FunctionLoad.instances:type_name -> millrace.cluster.v1.FunctionLoad.InstancesEntry
-	57, // 73: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
-	71, // 74: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
-	72, // 75: millrace.cluster.v1.StreamProgress.markers:type_name -> millrace.cluster.v1.StreamProgress.MarkersEntry
-	55, // 76: millrace.cluster.v1.Progress.MarkedTablesEntry.value:type_name -> millrace.cluster.v1.TableNames
-	54, // 77: millrace.cluster.v1.StreamProgress.MarkersEntry.value:type_name -> millrace.cluster.v1.Marker
-	9,  // 78: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
-	13, // 79: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
-	15, // 80: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
-	4,  // 81: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
-	6,  // 82: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
-	2,  // 83: millrace.cluster.v1.Fleet.Vouch:input_type -> millrace.cluster.v1.VouchRequest
-	10, // 84: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
-	14, // 85: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
-	16, // 86: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
-	5,  // 87: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
-	7,  // 88: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
-	3,  // 89: millrace.cluster.v1.Fleet.Vouch:output_type -> millrace.cluster.v1.VouchResponse
-	84, // [84:90] is the sub-list for method output_type
-	78, // [78:84] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	50, // 46: millrace.cluster.v1.UnitStatus.progress:type_name -> millrace.cluster.v1.Progress
+	41, // 47: millrace.cluster.v1.UnitStatus.audit:type_name -> millrace.cluster.v1.Audit
+	40, // 48: millrace.cluster.v1.UnitStatus.failed_record:type_name -> millrace.cluster.v1.RecordPosition
+	38, // 49: millrace.cluster.v1.UnitStatus.mentions:type_name -> millrace.cluster.v1.Mentions
+	39, // 50: millrace.cluster.v1.Mentions.keys:type_name -> millrace.cluster.v1.Span
+	42, // 51: millrace.cluster.v1.Audit.differences:type_name -> millrace.cluster.v1.Difference
+	43, // 52: millrace.cluster.v1.Audit.verified:type_name -> millrace.cluster.v1.Verified
+	68, // 53: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
+	47, // 54: millrace.cluster.v1.FunctionState.shadow:type_name -> millrace.cluster.v1.ShadowState
+	46, // 55: millrace.cluster.v1.FunctionState.canary:type_name -> millrace.cluster.v1.CanaryState
+	44, // 56: millrace.cluster.v1.CanaryState.usage:type_name -> millrace.cluster.v1.FunctionUsage
+	44, // 57: millrace.cluster.v1.CanaryState.current:type_name -> millrace.cluster.v1.FunctionUsage
+	48, // 58: millrace.cluster.v1.ShadowState.fields:type_name -> millrace.cluster.v1.FieldDifference
+	49, // 59: millrace.cluster.v1.ShadowState.samples:type_name -> millrace.cluster.v1.ShadowSample
+	69, // 60: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
+	61, // 61: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
+	38, // 62: millrace.cluster.v1.Progress.retrying_mentions:type_name -> millrace.cluster.v1.Mentions
+	44, // 63: millrace.cluster.v1.Progress.function:type_name -> millrace.cluster.v1.FunctionUsage
+	45, // 64: millrace.cluster.v1.Progress.function_state:type_name -> millrace.cluster.v1.FunctionState
+	60, // 65: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
+	62, // 66: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
+	58, // 67: millrace.cluster.v1.Progress.streams:type_name -> millrace.cluster.v1.StreamProgress
+	70, // 68: millrace.cluster.v1.Progress.marked_tables:type_name -> millrace.cluster.v1.Progress.MarkedTablesEntry
+	55, // 69: millrace.cluster.v1.Progress.gap:type_name -> millrace.cluster.v1.Gap
+	71, // 70: millrace.cluster.v1.Progress.missed_deletes:type_name -> millrace.cluster.v1.Progress.MissedDeletesEntry
+	53, // 71: millrace.cluster.v1.Progress.function_load:type_name -> millrace.cluster.v1.FunctionLoad
+	54, // 72: millrace.cluster.v1.Progress.waiting_tables:type_name -> millrace.cluster.v1.WaitingTable
+	51, // 73: millrace.cluster.v1.Progress.load_wait:type_name -> millrace.cluster.v1.LoadWait
+	52, // 74: millrace.cluster.v1.Progress.recent_work:type_name -> millrace.cluster.v1.RecentWork
+	72, // 75: millrace.cluster.v1.FunctionLoad.instances:type_name -> millrace.cluster.v1.FunctionLoad.InstancesEntry
+	59, // 76: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
+	73, // 77: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
+	74, // 78: millrace.cluster.v1.StreamProgress.markers:type_name -> millrace.cluster.v1.StreamProgress.MarkersEntry
+	38, // 79: millrace.cluster.v1.TableProgress.mentions:type_name -> millrace.cluster.v1.Mentions
+	38, // 80: millrace.cluster.v1.Finding.mentions:type_name -> millrace.cluster.v1.Mentions
+	57, // 81: millrace.cluster.v1.Progress.MarkedTablesEntry.value:type_name -> millrace.cluster.v1.TableNames
+	56, // 82: millrace.cluster.v1.StreamProgress.MarkersEntry.value:type_name -> millrace.cluster.v1.Marker
+	9,  // 83: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
+	13, // 84: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
+	15, // 85: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
+	4,  // 86: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
+	6,  // 87: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
+	2,  // 88: millrace.cluster.v1.Fleet.Vouch:input_type -> millrace.cluster.v1.VouchRequest
+	10, // 89: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
+	14, // 90: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
+	16, // 91: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
+	5,  // 92: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
+	7,  // 93: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
+	3,  // 94: millrace.cluster.v1.Fleet.Vouch:output_type -> millrace.cluster.v1.VouchResponse
+	89, // [89:95] is the sub-list for method output_type
+	83, // [83:89] is the sub-list for method input_type
+	83, // [83:83] is the sub-list for extension type_name
+	83, // [83:83] is the sub-list for extension extendee
+	0,  // [0:83] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -5747,7 +5905,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   71,
+			NumMessages:   73,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

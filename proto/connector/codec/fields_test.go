@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protorange"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	connectorv1 "github.com/millrace/millrace/proto/connector/v1"
 )
@@ -31,6 +32,9 @@ func (f *filler) fill(v reflect.Value) {
 	switch p := v.Addr().Interface().(type) {
 	case *record.Datum:
 		*p = record.Int(int64(f.n))
+		return
+	case *configdef.Mentions:
+		p.Sprintf("set %s", configdef.Ref("key"+strconv.Itoa(f.n)))
 		return
 	case *record.Header: // the contract has no schemas: a typed value travels as its text
 		*p = record.TextHeader("key"+strconv.Itoa(f.n), "text")

@@ -46,8 +46,8 @@ func FollowOf(m *connectorv1.FollowTable) (connectors.TableEvent, *record.Record
 // FindingMessage returns the message of a finding.
 func FindingMessage(f connectors.Finding) *connectorv1.Finding {
 	return &connectorv1.Finding{
-		Table: valid(f.Table), Message: valid(f.Message), Fix: valid(f.Fix),
-		Code: valid(string(f.Code)), Action: valid(string(f.Action)),
+		Table: valid(f.Table), Message: valid(f.Message), Fix: valid(f.Fix), PipelineFix: valid(f.PipelineFix),
+		Code: valid(string(f.Code)), Action: valid(string(f.Action)), Mentions: MentionsMessage(f.Mentions),
 	}
 }
 
@@ -55,6 +55,7 @@ func FindingMessage(f connectors.Finding) *connectorv1.Finding {
 func FindingOf(m *connectorv1.Finding) connectors.Finding {
 	return connectors.Finding{
 		Table: m.Table, Message: m.Message, Fix: m.Fix, Code: connectors.Code(m.Code), Action: connectors.Action(m.Action),
+		PipelineFix: m.PipelineFix, Mentions: MentionsOf(m.Mentions),
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -31,9 +32,8 @@ func TestEveryTableField(t *testing.T) {
 		s := &want.Surveyed
 		s.PartialOldRows, s.OldRowsFix, s.Unsampled, s.NoReload = false, "", false, false
 		for i := range want.Plan.Findings {
-			want.Plan.Findings[i].Source = ""      // only the worker sets it
-			want.Plan.Findings[i].Routine = false  // only notes have it
-			want.Plan.Findings[i].PipelineFix = "" // connectors.Finding says that other programs lack it
+			want.Plan.Findings[i].Source = ""     // only the worker sets it
+			want.Plan.Findings[i].Routine = false // only notes have it
 		}
 		want.Sample.Value = &record.ChangeEvent{Table: want.Surveyed.Table, After: record.Row{record.Int(1)}}
 
@@ -48,7 +48,7 @@ func TestEveryTableField(t *testing.T) {
 		if err := errors.Join(err, surveyErr); err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
+		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty(), cmpopts.EquateComparable(configdef.Mentions{})); diff != "" {
 			t.Fatalf("connector.v1 changes a field (-sent +received):\n%s", diff)
 		}
 	}

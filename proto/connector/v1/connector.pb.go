@@ -1027,8 +1027,9 @@ type CheckedKey struct {
 	Value       *string  `protobuf:"bytes,3,opt,name=value,proto3,oneof" json:"value,omitempty"`
 	Recommended []string `protobuf:"bytes,4,rep,name=recommended,proto3" json:"recommended,omitempty"`
 	// Full sentences that name the key.
-	Errors        []string `protobuf:"bytes,5,rep,name=errors,proto3" json:"errors,omitempty"`
-	Visible       bool     `protobuf:"varint,6,opt,name=visible,proto3" json:"visible,omitempty"`
+	Errors        []string  `protobuf:"bytes,5,rep,name=errors,proto3" json:"errors,omitempty"`
+	Visible       bool      `protobuf:"varint,6,opt,name=visible,proto3" json:"visible,omitempty"`
+	Mentions      *Mentions `protobuf:"bytes,7,opt,name=mentions,proto3" json:"mentions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1105,6 +1106,13 @@ func (x *CheckedKey) GetVisible() bool {
 	return false
 }
 
+func (x *CheckedKey) GetMentions() *Mentions {
+	if x != nil {
+		return x.Mentions
+	}
+	return nil
+}
+
 // Failure says why a task, a connector or a call failed.
 type Failure struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1119,8 +1127,9 @@ type Failure struct {
 	// In put and flushed: the failure concerns only one table. Millrace may suspend it, and send the other records again.
 	Blocked *Blocked `protobuf:"bytes,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	// As in Finding. Both are optional.
-	Code          string `protobuf:"bytes,6,opt,name=code,proto3" json:"code,omitempty"`
-	Action        string `protobuf:"bytes,7,opt,name=action,proto3" json:"action,omitempty"`
+	Code          string    `protobuf:"bytes,6,opt,name=code,proto3" json:"code,omitempty"`
+	Action        string    `protobuf:"bytes,7,opt,name=action,proto3" json:"action,omitempty"`
+	Mentions      *Mentions `protobuf:"bytes,8,opt,name=mentions,proto3" json:"mentions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1204,6 +1213,121 @@ func (x *Failure) GetAction() string {
 	return ""
 }
 
+func (x *Failure) GetMentions() *Mentions {
+	if x != nil {
+		return x.Mentions
+	}
+	return nil
+}
+
+// Mentions says where a message names config keys, so that a pipeline can show the fields of its file instead. It applies
+// to each text beside it that contains one of its lines. Absent: the texts are shown as they are.
+// A gRPC status of the service Targets may have it as a detail.
+type Mentions struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Text          string                 `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	Keys          []*Span                `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Mentions) Reset() {
+	*x = Mentions{}
+	mi := &file_connector_v1_connector_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Mentions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Mentions) ProtoMessage() {}
+
+func (x *Mentions) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Mentions.ProtoReflect.Descriptor instead.
+func (*Mentions) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Mentions) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *Mentions) GetKeys() []*Span {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// Span is the range of UTF-8 bytes that a key, or key=value, has in a text. It excludes its end.
+type Span struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Start         int32                  `protobuf:"varint,1,opt,name=start,proto3" json:"start,omitempty"`
+	End           int32                  `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Span) Reset() {
+	*x = Span{}
+	mi := &file_connector_v1_connector_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Span) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Span) ProtoMessage() {}
+
+func (x *Span) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Span.ProtoReflect.Descriptor instead.
+func (*Span) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Span) GetStart() int32 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *Span) GetEnd() int32 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
 // Blocked names a table of the target, and a record of the last put that the sink cannot write to it.
 type Blocked struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1217,7 +1341,7 @@ type Blocked struct {
 
 func (x *Blocked) Reset() {
 	*x = Blocked{}
-	mi := &file_connector_v1_connector_proto_msgTypes[8]
+	mi := &file_connector_v1_connector_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1229,7 +1353,7 @@ func (x *Blocked) String() string {
 func (*Blocked) ProtoMessage() {}
 
 func (x *Blocked) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[8]
+	mi := &file_connector_v1_connector_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1242,7 +1366,7 @@ func (x *Blocked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blocked.ProtoReflect.Descriptor instead.
 func (*Blocked) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{8}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Blocked) GetTable() string {
@@ -1297,7 +1421,7 @@ type Open struct {
 
 func (x *Open) Reset() {
 	*x = Open{}
-	mi := &file_connector_v1_connector_proto_msgTypes[9]
+	mi := &file_connector_v1_connector_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1309,7 +1433,7 @@ func (x *Open) String() string {
 func (*Open) ProtoMessage() {}
 
 func (x *Open) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[9]
+	mi := &file_connector_v1_connector_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1322,7 +1446,7 @@ func (x *Open) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Open.ProtoReflect.Descriptor instead.
 func (*Open) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{9}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Open) GetConnector() string {
@@ -1394,7 +1518,7 @@ type Opened struct {
 
 func (x *Opened) Reset() {
 	*x = Opened{}
-	mi := &file_connector_v1_connector_proto_msgTypes[10]
+	mi := &file_connector_v1_connector_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1406,7 +1530,7 @@ func (x *Opened) String() string {
 func (*Opened) ProtoMessage() {}
 
 func (x *Opened) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[10]
+	mi := &file_connector_v1_connector_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1419,7 +1543,7 @@ func (x *Opened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Opened.ProtoReflect.Descriptor instead.
 func (*Opened) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{10}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Opened) GetProgressEveryMs() int32 {
@@ -1450,7 +1574,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_connector_v1_connector_proto_msgTypes[11]
+	mi := &file_connector_v1_connector_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1462,7 +1586,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[11]
+	mi := &file_connector_v1_connector_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1475,7 +1599,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{11}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Progress) GetDetail() map[string]string {
@@ -1505,7 +1629,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_connector_v1_connector_proto_msgTypes[12]
+	mi := &file_connector_v1_connector_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1517,7 +1641,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[12]
+	mi := &file_connector_v1_connector_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1530,7 +1654,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{12}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Findings) GetCheck() string {
@@ -1559,14 +1683,17 @@ type Finding struct {
 	// The kind of problem: a code of docs/reference/findings.md, or the program's own.
 	Code string `protobuf:"bytes,4,opt,name=code,proto3" json:"code,omitempty"`
 	// A fix that Millrace words as a command: "reload", "exclude" or "reset". Empty: none.
-	Action        string `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
+	Action string `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
+	// Replaces fix in a pipeline, unless it is empty.
+	PipelineFix   string    `protobuf:"bytes,6,opt,name=pipeline_fix,json=pipelineFix,proto3" json:"pipeline_fix,omitempty"`
+	Mentions      *Mentions `protobuf:"bytes,7,opt,name=mentions,proto3" json:"mentions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_connector_v1_connector_proto_msgTypes[13]
+	mi := &file_connector_v1_connector_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1578,7 +1705,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[13]
+	mi := &file_connector_v1_connector_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1591,7 +1718,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{13}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Finding) GetTable() string {
@@ -1629,6 +1756,20 @@ func (x *Finding) GetAction() string {
 	return ""
 }
 
+func (x *Finding) GetPipelineFix() string {
+	if x != nil {
+		return x.PipelineFix
+	}
+	return ""
+}
+
+func (x *Finding) GetMentions() *Mentions {
+	if x != nil {
+		return x.Mentions
+	}
+	return nil
+}
+
 type Stop struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1637,7 +1778,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_connector_v1_connector_proto_msgTypes[14]
+	mi := &file_connector_v1_connector_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +1790,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[14]
+	mi := &file_connector_v1_connector_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +1803,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{14}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{16}
 }
 
 // SourceOffset is a source partition and a position in it. Both are JSON objects that the connector defines.
@@ -1678,7 +1819,7 @@ type SourceOffset struct {
 
 func (x *SourceOffset) Reset() {
 	*x = SourceOffset{}
-	mi := &file_connector_v1_connector_proto_msgTypes[15]
+	mi := &file_connector_v1_connector_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1690,7 +1831,7 @@ func (x *SourceOffset) String() string {
 func (*SourceOffset) ProtoMessage() {}
 
 func (x *SourceOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[15]
+	mi := &file_connector_v1_connector_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1703,7 +1844,7 @@ func (x *SourceOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceOffset.ProtoReflect.Descriptor instead.
 func (*SourceOffset) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{15}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SourceOffset) GetPartition() string {
@@ -1733,7 +1874,7 @@ type ReadOffsets struct {
 
 func (x *ReadOffsets) Reset() {
 	*x = ReadOffsets{}
-	mi := &file_connector_v1_connector_proto_msgTypes[16]
+	mi := &file_connector_v1_connector_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1745,7 +1886,7 @@ func (x *ReadOffsets) String() string {
 func (*ReadOffsets) ProtoMessage() {}
 
 func (x *ReadOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[16]
+	mi := &file_connector_v1_connector_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1758,7 +1899,7 @@ func (x *ReadOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOffsets.ProtoReflect.Descriptor instead.
 func (*ReadOffsets) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{16}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReadOffsets) GetId() uint64 {
@@ -1788,7 +1929,7 @@ type StoredOffsets struct {
 
 func (x *StoredOffsets) Reset() {
 	*x = StoredOffsets{}
-	mi := &file_connector_v1_connector_proto_msgTypes[17]
+	mi := &file_connector_v1_connector_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1800,7 +1941,7 @@ func (x *StoredOffsets) String() string {
 func (*StoredOffsets) ProtoMessage() {}
 
 func (x *StoredOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[17]
+	mi := &file_connector_v1_connector_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1813,7 +1954,7 @@ func (x *StoredOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredOffsets.ProtoReflect.Descriptor instead.
 func (*StoredOffsets) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{17}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StoredOffsets) GetId() uint64 {
@@ -1852,7 +1993,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[18]
+	mi := &file_connector_v1_connector_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1864,7 +2005,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[18]
+	mi := &file_connector_v1_connector_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1877,7 +2018,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{18}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PlanRequest) GetKind() isPlanRequest_Kind {
@@ -1962,7 +2103,7 @@ type MakePlan struct {
 
 func (x *MakePlan) Reset() {
 	*x = MakePlan{}
-	mi := &file_connector_v1_connector_proto_msgTypes[19]
+	mi := &file_connector_v1_connector_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1974,7 +2115,7 @@ func (x *MakePlan) String() string {
 func (*MakePlan) ProtoMessage() {}
 
 func (x *MakePlan) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[19]
+	mi := &file_connector_v1_connector_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1987,7 +2128,7 @@ func (x *MakePlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakePlan.ProtoReflect.Descriptor instead.
 func (*MakePlan) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{19}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MakePlan) GetMaxTasks() int32 {
@@ -2013,7 +2154,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[20]
+	mi := &file_connector_v1_connector_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2025,7 +2166,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[20]
+	mi := &file_connector_v1_connector_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2038,7 +2179,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{20}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PlanResponse) GetKind() isPlanResponse_Kind {
@@ -2136,7 +2277,7 @@ type Changed struct {
 
 func (x *Changed) Reset() {
 	*x = Changed{}
-	mi := &file_connector_v1_connector_proto_msgTypes[21]
+	mi := &file_connector_v1_connector_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2148,7 +2289,7 @@ func (x *Changed) String() string {
 func (*Changed) ProtoMessage() {}
 
 func (x *Changed) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[21]
+	mi := &file_connector_v1_connector_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2161,7 +2302,7 @@ func (x *Changed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changed.ProtoReflect.Descriptor instead.
 func (*Changed) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{21}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{23}
 }
 
 // TaskPlan has a config for each task. With PLANNING_LIVE it may be empty: there is nothing to do yet.
@@ -2174,7 +2315,7 @@ type TaskPlan struct {
 
 func (x *TaskPlan) Reset() {
 	*x = TaskPlan{}
-	mi := &file_connector_v1_connector_proto_msgTypes[22]
+	mi := &file_connector_v1_connector_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2186,7 +2327,7 @@ func (x *TaskPlan) String() string {
 func (*TaskPlan) ProtoMessage() {}
 
 func (x *TaskPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[22]
+	mi := &file_connector_v1_connector_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2199,7 +2340,7 @@ func (x *TaskPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskPlan.ProtoReflect.Descriptor instead.
 func (*TaskPlan) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{22}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TaskPlan) GetTasks() []*TaskConfig {
@@ -2218,7 +2359,7 @@ type TaskConfig struct {
 
 func (x *TaskConfig) Reset() {
 	*x = TaskConfig{}
-	mi := &file_connector_v1_connector_proto_msgTypes[23]
+	mi := &file_connector_v1_connector_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2230,7 +2371,7 @@ func (x *TaskConfig) String() string {
 func (*TaskConfig) ProtoMessage() {}
 
 func (x *TaskConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[23]
+	mi := &file_connector_v1_connector_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2243,7 +2384,7 @@ func (x *TaskConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskConfig.ProtoReflect.Descriptor instead.
 func (*TaskConfig) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{23}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TaskConfig) GetConfig() map[string]string {
@@ -2268,7 +2409,7 @@ type SourceRequest struct {
 
 func (x *SourceRequest) Reset() {
 	*x = SourceRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[24]
+	mi := &file_connector_v1_connector_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2280,7 +2421,7 @@ func (x *SourceRequest) String() string {
 func (*SourceRequest) ProtoMessage() {}
 
 func (x *SourceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[24]
+	mi := &file_connector_v1_connector_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2293,7 +2434,7 @@ func (x *SourceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRequest.ProtoReflect.Descriptor instead.
 func (*SourceRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{24}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SourceRequest) GetKind() isSourceRequest_Kind {
@@ -2383,7 +2524,7 @@ type SourceResponse struct {
 
 func (x *SourceResponse) Reset() {
 	*x = SourceResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[25]
+	mi := &file_connector_v1_connector_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2395,7 +2536,7 @@ func (x *SourceResponse) String() string {
 func (*SourceResponse) ProtoMessage() {}
 
 func (x *SourceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[25]
+	mi := &file_connector_v1_connector_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2408,7 +2549,7 @@ func (x *SourceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceResponse.ProtoReflect.Descriptor instead.
 func (*SourceResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{25}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SourceResponse) GetKind() isSourceResponse_Kind {
@@ -2516,7 +2657,7 @@ type SourceBatch struct {
 
 func (x *SourceBatch) Reset() {
 	*x = SourceBatch{}
-	mi := &file_connector_v1_connector_proto_msgTypes[26]
+	mi := &file_connector_v1_connector_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2528,7 +2669,7 @@ func (x *SourceBatch) String() string {
 func (*SourceBatch) ProtoMessage() {}
 
 func (x *SourceBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[26]
+	mi := &file_connector_v1_connector_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2541,7 +2682,7 @@ func (x *SourceBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceBatch.ProtoReflect.Descriptor instead.
 func (*SourceBatch) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{26}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SourceBatch) GetRecords() []*Record {
@@ -2592,7 +2733,7 @@ type Committed struct {
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_connector_v1_connector_proto_msgTypes[27]
+	mi := &file_connector_v1_connector_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2604,7 +2745,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[27]
+	mi := &file_connector_v1_connector_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2617,7 +2758,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{27}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Committed) GetId() uint64 {
@@ -2652,7 +2793,7 @@ type Written struct {
 
 func (x *Written) Reset() {
 	*x = Written{}
-	mi := &file_connector_v1_connector_proto_msgTypes[28]
+	mi := &file_connector_v1_connector_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2805,7 @@ func (x *Written) String() string {
 func (*Written) ProtoMessage() {}
 
 func (x *Written) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[28]
+	mi := &file_connector_v1_connector_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2818,7 @@ func (x *Written) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Written.ProtoReflect.Descriptor instead.
 func (*Written) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{28}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Written) GetCount() int32 {
@@ -2753,7 +2894,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_connector_v1_connector_proto_msgTypes[29]
+	mi := &file_connector_v1_connector_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2765,7 +2906,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[29]
+	mi := &file_connector_v1_connector_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2778,7 +2919,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{29}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Record) GetTopic() string {
@@ -2900,7 +3041,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_connector_v1_connector_proto_msgTypes[30]
+	mi := &file_connector_v1_connector_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +3053,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[30]
+	mi := &file_connector_v1_connector_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +3066,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{30}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Header) GetKey() string {
@@ -2982,7 +3123,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_connector_v1_connector_proto_msgTypes[31]
+	mi := &file_connector_v1_connector_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2994,7 +3135,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[31]
+	mi := &file_connector_v1_connector_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3007,7 +3148,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{31}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Change) GetOp() Op {
@@ -3088,7 +3229,7 @@ type TableChange struct {
 
 func (x *TableChange) Reset() {
 	*x = TableChange{}
-	mi := &file_connector_v1_connector_proto_msgTypes[32]
+	mi := &file_connector_v1_connector_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3100,7 +3241,7 @@ func (x *TableChange) String() string {
 func (*TableChange) ProtoMessage() {}
 
 func (x *TableChange) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[32]
+	mi := &file_connector_v1_connector_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3113,7 +3254,7 @@ func (x *TableChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableChange.ProtoReflect.Descriptor instead.
 func (*TableChange) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{32}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TableChange) GetType() string {
@@ -3154,7 +3295,7 @@ type Row struct {
 
 func (x *Row) Reset() {
 	*x = Row{}
-	mi := &file_connector_v1_connector_proto_msgTypes[33]
+	mi := &file_connector_v1_connector_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3166,7 +3307,7 @@ func (x *Row) String() string {
 func (*Row) ProtoMessage() {}
 
 func (x *Row) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[33]
+	mi := &file_connector_v1_connector_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3179,7 +3320,7 @@ func (x *Row) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Row.ProtoReflect.Descriptor instead.
 func (*Row) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{33}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Row) GetCells() []*Cell {
@@ -3208,7 +3349,7 @@ type Cell struct {
 
 func (x *Cell) Reset() {
 	*x = Cell{}
-	mi := &file_connector_v1_connector_proto_msgTypes[34]
+	mi := &file_connector_v1_connector_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3220,7 +3361,7 @@ func (x *Cell) String() string {
 func (*Cell) ProtoMessage() {}
 
 func (x *Cell) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[34]
+	mi := &file_connector_v1_connector_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3233,7 +3374,7 @@ func (x *Cell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cell.ProtoReflect.Descriptor instead.
 func (*Cell) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{34}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Cell) GetKind() isCell_Kind {
@@ -3365,7 +3506,7 @@ type RowKey struct {
 
 func (x *RowKey) Reset() {
 	*x = RowKey{}
-	mi := &file_connector_v1_connector_proto_msgTypes[35]
+	mi := &file_connector_v1_connector_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3377,7 +3518,7 @@ func (x *RowKey) String() string {
 func (*RowKey) ProtoMessage() {}
 
 func (x *RowKey) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[35]
+	mi := &file_connector_v1_connector_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3390,7 +3531,7 @@ func (x *RowKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RowKey.ProtoReflect.Descriptor instead.
 func (*RowKey) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{35}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RowKey) GetTable() uint32 {
@@ -3436,7 +3577,7 @@ type ChangeSource struct {
 
 func (x *ChangeSource) Reset() {
 	*x = ChangeSource{}
-	mi := &file_connector_v1_connector_proto_msgTypes[36]
+	mi := &file_connector_v1_connector_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3448,7 +3589,7 @@ func (x *ChangeSource) String() string {
 func (*ChangeSource) ProtoMessage() {}
 
 func (x *ChangeSource) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[36]
+	mi := &file_connector_v1_connector_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3461,7 +3602,7 @@ func (x *ChangeSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSource.ProtoReflect.Descriptor instead.
 func (*ChangeSource) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{36}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ChangeSource) GetTimeMs() int64 {
@@ -3608,7 +3749,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_connector_v1_connector_proto_msgTypes[37]
+	mi := &file_connector_v1_connector_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3620,7 +3761,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[37]
+	mi := &file_connector_v1_connector_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3633,7 +3774,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{37}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Table) GetId() uint32 {
@@ -3729,7 +3870,7 @@ type Envelope struct {
 
 func (x *Envelope) Reset() {
 	*x = Envelope{}
-	mi := &file_connector_v1_connector_proto_msgTypes[38]
+	mi := &file_connector_v1_connector_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3882,7 @@ func (x *Envelope) String() string {
 func (*Envelope) ProtoMessage() {}
 
 func (x *Envelope) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[38]
+	mi := &file_connector_v1_connector_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3895,7 @@ func (x *Envelope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Envelope.ProtoReflect.Descriptor instead.
 func (*Envelope) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{38}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Envelope) GetConnector() string {
@@ -3860,7 +4001,7 @@ type Column struct {
 
 func (x *Column) Reset() {
 	*x = Column{}
-	mi := &file_connector_v1_connector_proto_msgTypes[39]
+	mi := &file_connector_v1_connector_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3872,7 +4013,7 @@ func (x *Column) String() string {
 func (*Column) ProtoMessage() {}
 
 func (x *Column) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[39]
+	mi := &file_connector_v1_connector_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3885,7 +4026,7 @@ func (x *Column) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Column.ProtoReflect.Descriptor instead.
 func (*Column) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{39}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Column) GetName() string {
@@ -4049,7 +4190,7 @@ type SinkRequest struct {
 
 func (x *SinkRequest) Reset() {
 	*x = SinkRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[40]
+	mi := &file_connector_v1_connector_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4061,7 +4202,7 @@ func (x *SinkRequest) String() string {
 func (*SinkRequest) ProtoMessage() {}
 
 func (x *SinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[40]
+	mi := &file_connector_v1_connector_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4074,7 +4215,7 @@ func (x *SinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SinkRequest.ProtoReflect.Descriptor instead.
 func (*SinkRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{40}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SinkRequest) GetKind() isSinkRequest_Kind {
@@ -4235,7 +4376,7 @@ type SinkResponse struct {
 
 func (x *SinkResponse) Reset() {
 	*x = SinkResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[41]
+	mi := &file_connector_v1_connector_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4247,7 +4388,7 @@ func (x *SinkResponse) String() string {
 func (*SinkResponse) ProtoMessage() {}
 
 func (x *SinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[41]
+	mi := &file_connector_v1_connector_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4260,7 +4401,7 @@ func (x *SinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SinkResponse.ProtoReflect.Descriptor instead.
 func (*SinkResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{41}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SinkResponse) GetKind() isSinkResponse_Kind {
@@ -4440,7 +4581,7 @@ type Assigned struct {
 
 func (x *Assigned) Reset() {
 	*x = Assigned{}
-	mi := &file_connector_v1_connector_proto_msgTypes[42]
+	mi := &file_connector_v1_connector_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4452,7 +4593,7 @@ func (x *Assigned) String() string {
 func (*Assigned) ProtoMessage() {}
 
 func (x *Assigned) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[42]
+	mi := &file_connector_v1_connector_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4465,7 +4606,7 @@ func (x *Assigned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assigned.ProtoReflect.Descriptor instead.
 func (*Assigned) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{42}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Assigned) GetPartitions() []*AssignedPartition {
@@ -4490,7 +4631,7 @@ type AssignedPartition struct {
 
 func (x *AssignedPartition) Reset() {
 	*x = AssignedPartition{}
-	mi := &file_connector_v1_connector_proto_msgTypes[43]
+	mi := &file_connector_v1_connector_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4502,7 +4643,7 @@ func (x *AssignedPartition) String() string {
 func (*AssignedPartition) ProtoMessage() {}
 
 func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[43]
+	mi := &file_connector_v1_connector_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4515,7 +4656,7 @@ func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignedPartition.ProtoReflect.Descriptor instead.
 func (*AssignedPartition) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{43}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AssignedPartition) GetTopic() string {
@@ -4555,7 +4696,7 @@ type TopicOffsets struct {
 
 func (x *TopicOffsets) Reset() {
 	*x = TopicOffsets{}
-	mi := &file_connector_v1_connector_proto_msgTypes[44]
+	mi := &file_connector_v1_connector_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4567,7 +4708,7 @@ func (x *TopicOffsets) String() string {
 func (*TopicOffsets) ProtoMessage() {}
 
 func (x *TopicOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[44]
+	mi := &file_connector_v1_connector_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4580,7 +4721,7 @@ func (x *TopicOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicOffsets.ProtoReflect.Descriptor instead.
 func (*TopicOffsets) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{44}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *TopicOffsets) GetOffsets() []*TopicOffset {
@@ -4602,7 +4743,7 @@ type TopicOffset struct {
 
 func (x *TopicOffset) Reset() {
 	*x = TopicOffset{}
-	mi := &file_connector_v1_connector_proto_msgTypes[45]
+	mi := &file_connector_v1_connector_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4614,7 +4755,7 @@ func (x *TopicOffset) String() string {
 func (*TopicOffset) ProtoMessage() {}
 
 func (x *TopicOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[45]
+	mi := &file_connector_v1_connector_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4627,7 +4768,7 @@ func (x *TopicOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicOffset.ProtoReflect.Descriptor instead.
 func (*TopicOffset) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{45}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TopicOffset) GetTopic() string {
@@ -4664,7 +4805,7 @@ type SinkRecords struct {
 
 func (x *SinkRecords) Reset() {
 	*x = SinkRecords{}
-	mi := &file_connector_v1_connector_proto_msgTypes[46]
+	mi := &file_connector_v1_connector_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4676,7 +4817,7 @@ func (x *SinkRecords) String() string {
 func (*SinkRecords) ProtoMessage() {}
 
 func (x *SinkRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[46]
+	mi := &file_connector_v1_connector_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4689,7 +4830,7 @@ func (x *SinkRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SinkRecords.ProtoReflect.Descriptor instead.
 func (*SinkRecords) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{46}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SinkRecords) GetRecords() []*Record {
@@ -4728,7 +4869,7 @@ type Put struct {
 
 func (x *Put) Reset() {
 	*x = Put{}
-	mi := &file_connector_v1_connector_proto_msgTypes[47]
+	mi := &file_connector_v1_connector_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4740,7 +4881,7 @@ func (x *Put) String() string {
 func (*Put) ProtoMessage() {}
 
 func (x *Put) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[47]
+	mi := &file_connector_v1_connector_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4753,7 +4894,7 @@ func (x *Put) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Put.ProtoReflect.Descriptor instead.
 func (*Put) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{47}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Put) GetBad() []*BadRecord {
@@ -4773,15 +4914,16 @@ func (x *Put) GetFailure() *Failure {
 type BadRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Place in the records of the last put, from 0.
-	Index         int32  `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Index         int32     `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Reason        string    `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Mentions      *Mentions `protobuf:"bytes,3,opt,name=mentions,proto3" json:"mentions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BadRecord) Reset() {
 	*x = BadRecord{}
-	mi := &file_connector_v1_connector_proto_msgTypes[48]
+	mi := &file_connector_v1_connector_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4793,7 +4935,7 @@ func (x *BadRecord) String() string {
 func (*BadRecord) ProtoMessage() {}
 
 func (x *BadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[48]
+	mi := &file_connector_v1_connector_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4806,7 +4948,7 @@ func (x *BadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BadRecord.ProtoReflect.Descriptor instead.
 func (*BadRecord) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{48}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *BadRecord) GetIndex() int32 {
@@ -4823,6 +4965,13 @@ func (x *BadRecord) GetReason() string {
 	return ""
 }
 
+func (x *BadRecord) GetMentions() *Mentions {
+	if x != nil {
+		return x.Mentions
+	}
+	return nil
+}
+
 type Flush struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The task will end. Finish now what would otherwise be gathered for longer.
@@ -4833,7 +4982,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_connector_v1_connector_proto_msgTypes[49]
+	mi := &file_connector_v1_connector_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4845,7 +4994,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[49]
+	mi := &file_connector_v1_connector_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4858,7 +5007,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{49}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Flush) GetFinish() bool {
@@ -4885,7 +5034,7 @@ type Flushed struct {
 
 func (x *Flushed) Reset() {
 	*x = Flushed{}
-	mi := &file_connector_v1_connector_proto_msgTypes[50]
+	mi := &file_connector_v1_connector_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4897,7 +5046,7 @@ func (x *Flushed) String() string {
 func (*Flushed) ProtoMessage() {}
 
 func (x *Flushed) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[50]
+	mi := &file_connector_v1_connector_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4910,7 +5059,7 @@ func (x *Flushed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flushed.ProtoReflect.Descriptor instead.
 func (*Flushed) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{50}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Flushed) GetOffsets() []*TopicOffset {
@@ -4960,7 +5109,7 @@ type Rejected struct {
 
 func (x *Rejected) Reset() {
 	*x = Rejected{}
-	mi := &file_connector_v1_connector_proto_msgTypes[51]
+	mi := &file_connector_v1_connector_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4972,7 +5121,7 @@ func (x *Rejected) String() string {
 func (*Rejected) ProtoMessage() {}
 
 func (x *Rejected) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[51]
+	mi := &file_connector_v1_connector_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4985,7 +5134,7 @@ func (x *Rejected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejected.ProtoReflect.Descriptor instead.
 func (*Rejected) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{51}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Rejected) GetId() uint64 {
@@ -5032,7 +5181,7 @@ type Skipped struct {
 
 func (x *Skipped) Reset() {
 	*x = Skipped{}
-	mi := &file_connector_v1_connector_proto_msgTypes[52]
+	mi := &file_connector_v1_connector_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5044,7 +5193,7 @@ func (x *Skipped) String() string {
 func (*Skipped) ProtoMessage() {}
 
 func (x *Skipped) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[52]
+	mi := &file_connector_v1_connector_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5057,7 +5206,7 @@ func (x *Skipped) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skipped.ProtoReflect.Descriptor instead.
 func (*Skipped) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{52}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Skipped) GetId() uint64 {
@@ -5083,7 +5232,7 @@ type FollowTable struct {
 
 func (x *FollowTable) Reset() {
 	*x = FollowTable{}
-	mi := &file_connector_v1_connector_proto_msgTypes[53]
+	mi := &file_connector_v1_connector_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5095,7 +5244,7 @@ func (x *FollowTable) String() string {
 func (*FollowTable) ProtoMessage() {}
 
 func (x *FollowTable) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[53]
+	mi := &file_connector_v1_connector_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5108,7 +5257,7 @@ func (x *FollowTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowTable.ProtoReflect.Descriptor instead.
 func (*FollowTable) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{53}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FollowTable) GetEvent() string {
@@ -5144,7 +5293,7 @@ type Followed struct {
 
 func (x *Followed) Reset() {
 	*x = Followed{}
-	mi := &file_connector_v1_connector_proto_msgTypes[54]
+	mi := &file_connector_v1_connector_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5156,7 +5305,7 @@ func (x *Followed) String() string {
 func (*Followed) ProtoMessage() {}
 
 func (x *Followed) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[54]
+	mi := &file_connector_v1_connector_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5169,7 +5318,7 @@ func (x *Followed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Followed.ProtoReflect.Descriptor instead.
 func (*Followed) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{54}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Followed) GetFinding() *Finding {
@@ -5197,7 +5346,7 @@ type UseNotes struct {
 
 func (x *UseNotes) Reset() {
 	*x = UseNotes{}
-	mi := &file_connector_v1_connector_proto_msgTypes[55]
+	mi := &file_connector_v1_connector_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5209,7 +5358,7 @@ func (x *UseNotes) String() string {
 func (*UseNotes) ProtoMessage() {}
 
 func (x *UseNotes) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[55]
+	mi := &file_connector_v1_connector_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5222,7 +5371,7 @@ func (x *UseNotes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseNotes.ProtoReflect.Descriptor instead.
 func (*UseNotes) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{55}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *UseNotes) GetSave() []*Note {
@@ -5243,7 +5392,7 @@ type Notes struct {
 
 func (x *Notes) Reset() {
 	*x = Notes{}
-	mi := &file_connector_v1_connector_proto_msgTypes[56]
+	mi := &file_connector_v1_connector_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5255,7 +5404,7 @@ func (x *Notes) String() string {
 func (*Notes) ProtoMessage() {}
 
 func (x *Notes) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[56]
+	mi := &file_connector_v1_connector_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5268,7 +5417,7 @@ func (x *Notes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notes.ProtoReflect.Descriptor instead.
 func (*Notes) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{56}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Notes) GetNotes() []*Note {
@@ -5296,7 +5445,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_connector_v1_connector_proto_msgTypes[57]
+	mi := &file_connector_v1_connector_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5308,7 +5457,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[57]
+	mi := &file_connector_v1_connector_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5321,7 +5470,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{57}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Note) GetName() string {
@@ -5349,7 +5498,7 @@ type PlanTargetsRequest struct {
 
 func (x *PlanTargetsRequest) Reset() {
 	*x = PlanTargetsRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[58]
+	mi := &file_connector_v1_connector_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5361,7 +5510,7 @@ func (x *PlanTargetsRequest) String() string {
 func (*PlanTargetsRequest) ProtoMessage() {}
 
 func (x *PlanTargetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[58]
+	mi := &file_connector_v1_connector_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5374,7 +5523,7 @@ func (x *PlanTargetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanTargetsRequest.ProtoReflect.Descriptor instead.
 func (*PlanTargetsRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{58}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PlanTargetsRequest) GetConfig() map[string]string {
@@ -5408,7 +5557,7 @@ type SurveyedTable struct {
 
 func (x *SurveyedTable) Reset() {
 	*x = SurveyedTable{}
-	mi := &file_connector_v1_connector_proto_msgTypes[59]
+	mi := &file_connector_v1_connector_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5420,7 +5569,7 @@ func (x *SurveyedTable) String() string {
 func (*SurveyedTable) ProtoMessage() {}
 
 func (x *SurveyedTable) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[59]
+	mi := &file_connector_v1_connector_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5433,7 +5582,7 @@ func (x *SurveyedTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyedTable.ProtoReflect.Descriptor instead.
 func (*SurveyedTable) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{59}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SurveyedTable) GetTable() *Table {
@@ -5488,7 +5637,7 @@ type PlanTargetsResponse struct {
 
 func (x *PlanTargetsResponse) Reset() {
 	*x = PlanTargetsResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[60]
+	mi := &file_connector_v1_connector_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5500,7 +5649,7 @@ func (x *PlanTargetsResponse) String() string {
 func (*PlanTargetsResponse) ProtoMessage() {}
 
 func (x *PlanTargetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[60]
+	mi := &file_connector_v1_connector_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5513,7 +5662,7 @@ func (x *PlanTargetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanTargetsResponse.ProtoReflect.Descriptor instead.
 func (*PlanTargetsResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{60}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PlanTargetsResponse) GetPlans() []*TargetPlan {
@@ -5540,7 +5689,7 @@ type TargetPlan struct {
 
 func (x *TargetPlan) Reset() {
 	*x = TargetPlan{}
-	mi := &file_connector_v1_connector_proto_msgTypes[61]
+	mi := &file_connector_v1_connector_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5552,7 +5701,7 @@ func (x *TargetPlan) String() string {
 func (*TargetPlan) ProtoMessage() {}
 
 func (x *TargetPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[61]
+	mi := &file_connector_v1_connector_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5565,7 +5714,7 @@ func (x *TargetPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetPlan.ProtoReflect.Descriptor instead.
 func (*TargetPlan) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{61}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *TargetPlan) GetName() string {
@@ -5623,7 +5772,7 @@ type ColumnPlan struct {
 
 func (x *ColumnPlan) Reset() {
 	*x = ColumnPlan{}
-	mi := &file_connector_v1_connector_proto_msgTypes[62]
+	mi := &file_connector_v1_connector_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5635,7 +5784,7 @@ func (x *ColumnPlan) String() string {
 func (*ColumnPlan) ProtoMessage() {}
 
 func (x *ColumnPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[62]
+	mi := &file_connector_v1_connector_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5648,7 +5797,7 @@ func (x *ColumnPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ColumnPlan.ProtoReflect.Descriptor instead.
 func (*ColumnPlan) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{62}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ColumnPlan) GetName() string {
@@ -5691,7 +5840,7 @@ type ScanTableRequest struct {
 
 func (x *ScanTableRequest) Reset() {
 	*x = ScanTableRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[63]
+	mi := &file_connector_v1_connector_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5703,7 +5852,7 @@ func (x *ScanTableRequest) String() string {
 func (*ScanTableRequest) ProtoMessage() {}
 
 func (x *ScanTableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[63]
+	mi := &file_connector_v1_connector_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5716,7 +5865,7 @@ func (x *ScanTableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanTableRequest.ProtoReflect.Descriptor instead.
 func (*ScanTableRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{63}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ScanTableRequest) GetConfig() map[string]string {
@@ -5748,7 +5897,7 @@ type ScanTableResponse struct {
 
 func (x *ScanTableResponse) Reset() {
 	*x = ScanTableResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[64]
+	mi := &file_connector_v1_connector_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5760,7 +5909,7 @@ func (x *ScanTableResponse) String() string {
 func (*ScanTableResponse) ProtoMessage() {}
 
 func (x *ScanTableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[64]
+	mi := &file_connector_v1_connector_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5773,7 +5922,7 @@ func (x *ScanTableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanTableResponse.ProtoReflect.Descriptor instead.
 func (*ScanTableResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{64}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ScanTableResponse) GetColumns() []*ScannedColumn {
@@ -5808,7 +5957,7 @@ type ScannedColumn struct {
 
 func (x *ScannedColumn) Reset() {
 	*x = ScannedColumn{}
-	mi := &file_connector_v1_connector_proto_msgTypes[65]
+	mi := &file_connector_v1_connector_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5820,7 +5969,7 @@ func (x *ScannedColumn) String() string {
 func (*ScannedColumn) ProtoMessage() {}
 
 func (x *ScannedColumn) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[65]
+	mi := &file_connector_v1_connector_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5833,7 +5982,7 @@ func (x *ScannedColumn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScannedColumn.ProtoReflect.Descriptor instead.
 func (*ScannedColumn) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{65}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ScannedColumn) GetName() string {
@@ -5861,7 +6010,7 @@ type CheckOffsetsRequest struct {
 
 func (x *CheckOffsetsRequest) Reset() {
 	*x = CheckOffsetsRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[66]
+	mi := &file_connector_v1_connector_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5873,7 +6022,7 @@ func (x *CheckOffsetsRequest) String() string {
 func (*CheckOffsetsRequest) ProtoMessage() {}
 
 func (x *CheckOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[66]
+	mi := &file_connector_v1_connector_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5886,7 +6035,7 @@ func (x *CheckOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*CheckOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{66}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *CheckOffsetsRequest) GetConfig() map[string]string {
@@ -5913,7 +6062,7 @@ type CheckOffsetsResponse struct {
 
 func (x *CheckOffsetsResponse) Reset() {
 	*x = CheckOffsetsResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[67]
+	mi := &file_connector_v1_connector_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5925,7 +6074,7 @@ func (x *CheckOffsetsResponse) String() string {
 func (*CheckOffsetsResponse) ProtoMessage() {}
 
 func (x *CheckOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[67]
+	mi := &file_connector_v1_connector_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5938,7 +6087,7 @@ func (x *CheckOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*CheckOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{67}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *CheckOffsetsResponse) GetError() string {
@@ -5963,7 +6112,7 @@ type ReadSecretRequest struct {
 
 func (x *ReadSecretRequest) Reset() {
 	*x = ReadSecretRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[68]
+	mi := &file_connector_v1_connector_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5975,7 +6124,7 @@ func (x *ReadSecretRequest) String() string {
 func (*ReadSecretRequest) ProtoMessage() {}
 
 func (x *ReadSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[68]
+	mi := &file_connector_v1_connector_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5988,7 +6137,7 @@ func (x *ReadSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretRequest.ProtoReflect.Descriptor instead.
 func (*ReadSecretRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{68}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ReadSecretRequest) GetProvider() string {
@@ -6031,7 +6180,7 @@ type ReadSecretResponse struct {
 
 func (x *ReadSecretResponse) Reset() {
 	*x = ReadSecretResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[69]
+	mi := &file_connector_v1_connector_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6043,7 +6192,7 @@ func (x *ReadSecretResponse) String() string {
 func (*ReadSecretResponse) ProtoMessage() {}
 
 func (x *ReadSecretResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[69]
+	mi := &file_connector_v1_connector_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6056,7 +6205,7 @@ func (x *ReadSecretResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretResponse.ProtoReflect.Descriptor instead.
 func (*ReadSecretResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{69}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReadSecretResponse) GetValue() string {
@@ -6087,7 +6236,7 @@ type PartRequest struct {
 
 func (x *PartRequest) Reset() {
 	*x = PartRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[70]
+	mi := &file_connector_v1_connector_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6099,7 +6248,7 @@ func (x *PartRequest) String() string {
 func (*PartRequest) ProtoMessage() {}
 
 func (x *PartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[70]
+	mi := &file_connector_v1_connector_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6112,7 +6261,7 @@ func (x *PartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRequest.ProtoReflect.Descriptor instead.
 func (*PartRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{70}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *PartRequest) GetKind() isPartRequest_Kind {
@@ -6186,7 +6335,7 @@ type PartResponse struct {
 
 func (x *PartResponse) Reset() {
 	*x = PartResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[71]
+	mi := &file_connector_v1_connector_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6198,7 +6347,7 @@ func (x *PartResponse) String() string {
 func (*PartResponse) ProtoMessage() {}
 
 func (x *PartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[71]
+	mi := &file_connector_v1_connector_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6211,7 +6360,7 @@ func (x *PartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartResponse.ProtoReflect.Descriptor instead.
 func (*PartResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{71}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *PartResponse) GetKind() isPartResponse_Kind {
@@ -6288,7 +6437,7 @@ type OpenPart struct {
 
 func (x *OpenPart) Reset() {
 	*x = OpenPart{}
-	mi := &file_connector_v1_connector_proto_msgTypes[72]
+	mi := &file_connector_v1_connector_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6300,7 +6449,7 @@ func (x *OpenPart) String() string {
 func (*OpenPart) ProtoMessage() {}
 
 func (x *OpenPart) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[72]
+	mi := &file_connector_v1_connector_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6313,7 +6462,7 @@ func (x *OpenPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenPart.ProtoReflect.Descriptor instead.
 func (*OpenPart) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{72}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *OpenPart) GetConnector() string {
@@ -6376,7 +6525,7 @@ type PartRecord struct {
 
 func (x *PartRecord) Reset() {
 	*x = PartRecord{}
-	mi := &file_connector_v1_connector_proto_msgTypes[73]
+	mi := &file_connector_v1_connector_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6388,7 +6537,7 @@ func (x *PartRecord) String() string {
 func (*PartRecord) ProtoMessage() {}
 
 func (x *PartRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[73]
+	mi := &file_connector_v1_connector_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6401,7 +6550,7 @@ func (x *PartRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRecord.ProtoReflect.Descriptor instead.
 func (*PartRecord) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{73}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *PartRecord) GetTopic() string {
@@ -6468,7 +6617,7 @@ type PartHeader struct {
 
 func (x *PartHeader) Reset() {
 	*x = PartHeader{}
-	mi := &file_connector_v1_connector_proto_msgTypes[74]
+	mi := &file_connector_v1_connector_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6480,7 +6629,7 @@ func (x *PartHeader) String() string {
 func (*PartHeader) ProtoMessage() {}
 
 func (x *PartHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[74]
+	mi := &file_connector_v1_connector_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6493,7 +6642,7 @@ func (x *PartHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartHeader.ProtoReflect.Descriptor instead.
 func (*PartHeader) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{74}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *PartHeader) GetKey() string {
@@ -6539,7 +6688,7 @@ type PartResult struct {
 
 func (x *PartResult) Reset() {
 	*x = PartResult{}
-	mi := &file_connector_v1_connector_proto_msgTypes[75]
+	mi := &file_connector_v1_connector_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6551,7 +6700,7 @@ func (x *PartResult) String() string {
 func (*PartResult) ProtoMessage() {}
 
 func (x *PartResult) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[75]
+	mi := &file_connector_v1_connector_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6564,7 +6713,7 @@ func (x *PartResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartResult.ProtoReflect.Descriptor instead.
 func (*PartResult) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{75}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *PartResult) GetRecord() *PartRecord {
@@ -6657,7 +6806,7 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"I\n" +
 	"\x10ValidateResponse\x125\n" +
-	"\x04keys\x18\x01 \x03(\v2!.millrace.connector.v1.CheckedKeyR\x04keys\"\xdb\x01\n" +
+	"\x04keys\x18\x01 \x03(\v2!.millrace.connector.v1.CheckedKeyR\x04keys\"\x98\x02\n" +
 	"\n" +
 	"CheckedKey\x12@\n" +
 	"\n" +
@@ -6667,8 +6816,9 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\x05value\x18\x03 \x01(\tH\x00R\x05value\x88\x01\x01\x12 \n" +
 	"\vrecommended\x18\x04 \x03(\tR\vrecommended\x12\x16\n" +
 	"\x06errors\x18\x05 \x03(\tR\x06errors\x12\x18\n" +
-	"\avisible\x18\x06 \x01(\bR\avisibleB\b\n" +
-	"\x06_value\"\xd7\x01\n" +
+	"\avisible\x18\x06 \x01(\bR\avisible\x12;\n" +
+	"\bmentions\x18\a \x01(\v2\x1f.millrace.connector.v1.MentionsR\bmentionsB\b\n" +
+	"\x06_value\"\x94\x02\n" +
 	"\aFailure\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\tR\amessage\x12\x1c\n" +
 	"\tretriable\x18\x02 \x01(\bR\tretriable\x12\x14\n" +
@@ -6676,7 +6826,14 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\arestart\x18\x04 \x01(\bR\arestart\x128\n" +
 	"\ablocked\x18\x05 \x01(\v2\x1e.millrace.connector.v1.BlockedR\ablocked\x12\x12\n" +
 	"\x04code\x18\x06 \x01(\tR\x04code\x12\x16\n" +
-	"\x06action\x18\a \x01(\tR\x06action\"k\n" +
+	"\x06action\x18\a \x01(\tR\x06action\x12;\n" +
+	"\bmentions\x18\b \x01(\v2\x1f.millrace.connector.v1.MentionsR\bmentions\"O\n" +
+	"\bMentions\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\tR\x04text\x12/\n" +
+	"\x04keys\x18\x02 \x03(\v2\x1b.millrace.connector.v1.SpanR\x04keys\".\n" +
+	"\x04Span\x12\x14\n" +
+	"\x05start\x18\x01 \x01(\x05R\x05start\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\x05R\x03end\"k\n" +
 	"\aBlocked\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
@@ -6709,13 +6866,15 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\\\n" +
 	"\bFindings\x12\x14\n" +
 	"\x05check\x18\x01 \x01(\tR\x05check\x12:\n" +
-	"\bfindings\x18\x02 \x03(\v2\x1e.millrace.connector.v1.FindingR\bfindings\"w\n" +
+	"\bfindings\x18\x02 \x03(\v2\x1e.millrace.connector.v1.FindingR\bfindings\"\xd7\x01\n" +
 	"\aFinding\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x10\n" +
 	"\x03fix\x18\x03 \x01(\tR\x03fix\x12\x12\n" +
 	"\x04code\x18\x04 \x01(\tR\x04code\x12\x16\n" +
-	"\x06action\x18\x05 \x01(\tR\x06action\"\x06\n" +
+	"\x06action\x18\x05 \x01(\tR\x06action\x12!\n" +
+	"\fpipeline_fix\x18\x06 \x01(\tR\vpipelineFix\x12;\n" +
+	"\bmentions\x18\a \x01(\v2\x1f.millrace.connector.v1.MentionsR\bmentions\"\x06\n" +
 	"\x04Stop\"Z\n" +
 	"\fSourceOffset\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\tR\tpartition\x12\x1f\n" +
@@ -6958,10 +7117,11 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\x06tables\x18\x04 \x03(\v2\x1c.millrace.connector.v1.TableR\x06tables\"s\n" +
 	"\x03Put\x122\n" +
 	"\x03bad\x18\x01 \x03(\v2 .millrace.connector.v1.BadRecordR\x03bad\x128\n" +
-	"\afailure\x18\x02 \x01(\v2\x1e.millrace.connector.v1.FailureR\afailure\"9\n" +
+	"\afailure\x18\x02 \x01(\v2\x1e.millrace.connector.v1.FailureR\afailure\"v\n" +
 	"\tBadRecord\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x05R\x05index\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x1f\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12;\n" +
+	"\bmentions\x18\x03 \x01(\v2\x1f.millrace.connector.v1.MentionsR\bmentions\"\x1f\n" +
 	"\x05Flush\x12\x16\n" +
 	"\x06finish\x18\x01 \x01(\bR\x06finish\"\xcf\x01\n" +
 	"\aFlushed\x12<\n" +
@@ -7208,7 +7368,7 @@ func file_connector_v1_connector_proto_rawDescGZIP() []byte {
 }
 
 var file_connector_v1_connector_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_connector_v1_connector_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
+var file_connector_v1_connector_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
 var file_connector_v1_connector_proto_goTypes = []any{
 	(Kind)(0),                    // 0: millrace.connector.v1.Kind
 	(Planning)(0),                // 1: millrace.connector.v1.Planning
@@ -7223,225 +7383,232 @@ var file_connector_v1_connector_proto_goTypes = []any{
 	(*ValidateResponse)(nil),     // 10: millrace.connector.v1.ValidateResponse
 	(*CheckedKey)(nil),           // 11: millrace.connector.v1.CheckedKey
 	(*Failure)(nil),              // 12: millrace.connector.v1.Failure
-	(*Blocked)(nil),              // 13: millrace.connector.v1.Blocked
-	(*Open)(nil),                 // 14: millrace.connector.v1.Open
-	(*Opened)(nil),               // 15: millrace.connector.v1.Opened
-	(*Progress)(nil),             // 16: millrace.connector.v1.Progress
-	(*Findings)(nil),             // 17: millrace.connector.v1.Findings
-	(*Finding)(nil),              // 18: millrace.connector.v1.Finding
-	(*Stop)(nil),                 // 19: millrace.connector.v1.Stop
-	(*SourceOffset)(nil),         // 20: millrace.connector.v1.SourceOffset
-	(*ReadOffsets)(nil),          // 21: millrace.connector.v1.ReadOffsets
-	(*StoredOffsets)(nil),        // 22: millrace.connector.v1.StoredOffsets
-	(*PlanRequest)(nil),          // 23: millrace.connector.v1.PlanRequest
-	(*MakePlan)(nil),             // 24: millrace.connector.v1.MakePlan
-	(*PlanResponse)(nil),         // 25: millrace.connector.v1.PlanResponse
-	(*Changed)(nil),              // 26: millrace.connector.v1.Changed
-	(*TaskPlan)(nil),             // 27: millrace.connector.v1.TaskPlan
-	(*TaskConfig)(nil),           // 28: millrace.connector.v1.TaskConfig
-	(*SourceRequest)(nil),        // 29: millrace.connector.v1.SourceRequest
-	(*SourceResponse)(nil),       // 30: millrace.connector.v1.SourceResponse
-	(*SourceBatch)(nil),          // 31: millrace.connector.v1.SourceBatch
-	(*Committed)(nil),            // 32: millrace.connector.v1.Committed
-	(*Written)(nil),              // 33: millrace.connector.v1.Written
-	(*Record)(nil),               // 34: millrace.connector.v1.Record
-	(*Header)(nil),               // 35: millrace.connector.v1.Header
-	(*Change)(nil),               // 36: millrace.connector.v1.Change
-	(*TableChange)(nil),          // 37: millrace.connector.v1.TableChange
-	(*Row)(nil),                  // 38: millrace.connector.v1.Row
-	(*Cell)(nil),                 // 39: millrace.connector.v1.Cell
-	(*RowKey)(nil),               // 40: millrace.connector.v1.RowKey
-	(*ChangeSource)(nil),         // 41: millrace.connector.v1.ChangeSource
-	(*Table)(nil),                // 42: millrace.connector.v1.Table
-	(*Envelope)(nil),             // 43: millrace.connector.v1.Envelope
-	(*Column)(nil),               // 44: millrace.connector.v1.Column
-	(*SinkRequest)(nil),          // 45: millrace.connector.v1.SinkRequest
-	(*SinkResponse)(nil),         // 46: millrace.connector.v1.SinkResponse
-	(*Assigned)(nil),             // 47: millrace.connector.v1.Assigned
-	(*AssignedPartition)(nil),    // 48: millrace.connector.v1.AssignedPartition
-	(*TopicOffsets)(nil),         // 49: millrace.connector.v1.TopicOffsets
-	(*TopicOffset)(nil),          // 50: millrace.connector.v1.TopicOffset
-	(*SinkRecords)(nil),          // 51: millrace.connector.v1.SinkRecords
-	(*Put)(nil),                  // 52: millrace.connector.v1.Put
-	(*BadRecord)(nil),            // 53: millrace.connector.v1.BadRecord
-	(*Flush)(nil),                // 54: millrace.connector.v1.Flush
-	(*Flushed)(nil),              // 55: millrace.connector.v1.Flushed
-	(*Rejected)(nil),             // 56: millrace.connector.v1.Rejected
-	(*Skipped)(nil),              // 57: millrace.connector.v1.Skipped
-	(*FollowTable)(nil),          // 58: millrace.connector.v1.FollowTable
-	(*Followed)(nil),             // 59: millrace.connector.v1.Followed
-	(*UseNotes)(nil),             // 60: millrace.connector.v1.UseNotes
-	(*Notes)(nil),                // 61: millrace.connector.v1.Notes
-	(*Note)(nil),                 // 62: millrace.connector.v1.Note
-	(*PlanTargetsRequest)(nil),   // 63: millrace.connector.v1.PlanTargetsRequest
-	(*SurveyedTable)(nil),        // 64: millrace.connector.v1.SurveyedTable
-	(*PlanTargetsResponse)(nil),  // 65: millrace.connector.v1.PlanTargetsResponse
-	(*TargetPlan)(nil),           // 66: millrace.connector.v1.TargetPlan
-	(*ColumnPlan)(nil),           // 67: millrace.connector.v1.ColumnPlan
-	(*ScanTableRequest)(nil),     // 68: millrace.connector.v1.ScanTableRequest
-	(*ScanTableResponse)(nil),    // 69: millrace.connector.v1.ScanTableResponse
-	(*ScannedColumn)(nil),        // 70: millrace.connector.v1.ScannedColumn
-	(*CheckOffsetsRequest)(nil),  // 71: millrace.connector.v1.CheckOffsetsRequest
-	(*CheckOffsetsResponse)(nil), // 72: millrace.connector.v1.CheckOffsetsResponse
-	(*ReadSecretRequest)(nil),    // 73: millrace.connector.v1.ReadSecretRequest
-	(*ReadSecretResponse)(nil),   // 74: millrace.connector.v1.ReadSecretResponse
-	(*PartRequest)(nil),          // 75: millrace.connector.v1.PartRequest
-	(*PartResponse)(nil),         // 76: millrace.connector.v1.PartResponse
-	(*OpenPart)(nil),             // 77: millrace.connector.v1.OpenPart
-	(*PartRecord)(nil),           // 78: millrace.connector.v1.PartRecord
-	(*PartHeader)(nil),           // 79: millrace.connector.v1.PartHeader
-	(*PartResult)(nil),           // 80: millrace.connector.v1.PartResult
-	nil,                          // 81: millrace.connector.v1.ValidateRequest.ConfigEntry
-	nil,                          // 82: millrace.connector.v1.Open.ConfigEntry
-	nil,                          // 83: millrace.connector.v1.Open.TaskConfigEntry
-	nil,                          // 84: millrace.connector.v1.Progress.DetailEntry
-	nil,                          // 85: millrace.connector.v1.TaskConfig.ConfigEntry
-	nil,                          // 86: millrace.connector.v1.PlanTargetsRequest.ConfigEntry
-	nil,                          // 87: millrace.connector.v1.ScanTableRequest.ConfigEntry
-	nil,                          // 88: millrace.connector.v1.CheckOffsetsRequest.ConfigEntry
-	nil,                          // 89: millrace.connector.v1.ReadSecretRequest.ConfigEntry
-	nil,                          // 90: millrace.connector.v1.OpenPart.ConfigEntry
+	(*Mentions)(nil),             // 13: millrace.connector.v1.Mentions
+	(*Span)(nil),                 // 14: millrace.connector.v1.Span
+	(*Blocked)(nil),              // 15: millrace.connector.v1.Blocked
+	(*Open)(nil),                 // 16: millrace.connector.v1.Open
+	(*Opened)(nil),               // 17: millrace.connector.v1.Opened
+	(*Progress)(nil),             // 18: millrace.connector.v1.Progress
+	(*Findings)(nil),             // 19: millrace.connector.v1.Findings
+	(*Finding)(nil),              // 20: millrace.connector.v1.Finding
+	(*Stop)(nil),                 // 21: millrace.connector.v1.Stop
+	(*SourceOffset)(nil),         // 22: millrace.connector.v1.SourceOffset
+	(*ReadOffsets)(nil),          // 23: millrace.connector.v1.ReadOffsets
+	(*StoredOffsets)(nil),        // 24: millrace.connector.v1.StoredOffsets
+	(*PlanRequest)(nil),          // 25: millrace.connector.v1.PlanRequest
+	(*MakePlan)(nil),             // 26: millrace.connector.v1.MakePlan
+	(*PlanResponse)(nil),         // 27: millrace.connector.v1.PlanResponse
+	(*Changed)(nil),              // 28: millrace.connector.v1.Changed
+	(*TaskPlan)(nil),             // 29: millrace.connector.v1.TaskPlan
+	(*TaskConfig)(nil),           // 30: millrace.connector.v1.TaskConfig
+	(*SourceRequest)(nil),        // 31: millrace.connector.v1.SourceRequest
+	(*SourceResponse)(nil),       // 32: millrace.connector.v1.SourceResponse
+	(*SourceBatch)(nil),          // 33: millrace.connector.v1.SourceBatch
+	(*Committed)(nil),            // 34: millrace.connector.v1.Committed
+	(*Written)(nil),              // 35: millrace.connector.v1.Written
+	(*Record)(nil),               // 36: millrace.connector.v1.Record
+	(*Header)(nil),               // 37: millrace.connector.v1.Header
+	(*Change)(nil),               // 38: millrace.connector.v1.Change
+	(*TableChange)(nil),          // 39: millrace.connector.v1.TableChange
+	(*Row)(nil),                  // 40: millrace.connector.v1.Row
+	(*Cell)(nil),                 // 41: millrace.connector.v1.Cell
+	(*RowKey)(nil),               // 42: millrace.connector.v1.RowKey
+	(*ChangeSource)(nil),         // 43: millrace.connector.v1.ChangeSource
+	(*Table)(nil),                // 44: millrace.connector.v1.Table
+	(*Envelope)(nil),             // 45: millrace.connector.v1.Envelope
+	(*Column)(nil),               // 46: millrace.connector.v1.Column
+	(*SinkRequest)(nil),          // 47: millrace.connector.v1.SinkRequest
+	(*SinkResponse)(nil),         // 48: millrace.connector.v1.SinkResponse
+	(*Assigned)(nil),             // 49: millrace.connector.v1.Assigned
+	(*AssignedPartition)(nil),    // 50: millrace.connector.v1.AssignedPartition
+	(*TopicOffsets)(nil),         // 51: millrace.connector.v1.TopicOffsets
+	(*TopicOffset)(nil),          // 52: millrace.connector.v1.TopicOffset
+	(*SinkRecords)(nil),          // 53: millrace.connector.v1.SinkRecords
+	(*Put)(nil),                  // 54: millrace.connector.v1.Put
+	(*BadRecord)(nil),            // 55: millrace.connector.v1.BadRecord
+	(*Flush)(nil),                // 56: millrace.connector.v1.Flush
+	(*Flushed)(nil),              // 57: millrace.connector.v1.Flushed
+	(*Rejected)(nil),             // 58: millrace.connector.v1.Rejected
+	(*Skipped)(nil),              // 59: millrace.connector.v1.Skipped
+	(*FollowTable)(nil),          // 60: millrace.connector.v1.FollowTable
+	(*Followed)(nil),             // 61: millrace.connector.v1.Followed
+	(*UseNotes)(nil),             // 62: millrace.connector.v1.UseNotes
+	(*Notes)(nil),                // 63: millrace.connector.v1.Notes
+	(*Note)(nil),                 // 64: millrace.connector.v1.Note
+	(*PlanTargetsRequest)(nil),   // 65: millrace.connector.v1.PlanTargetsRequest
+	(*SurveyedTable)(nil),        // 66: millrace.connector.v1.SurveyedTable
+	(*PlanTargetsResponse)(nil),  // 67: millrace.connector.v1.PlanTargetsResponse
+	(*TargetPlan)(nil),           // 68: millrace.connector.v1.TargetPlan
+	(*ColumnPlan)(nil),           // 69: millrace.connector.v1.ColumnPlan
+	(*ScanTableRequest)(nil),     // 70: millrace.connector.v1.ScanTableRequest
+	(*ScanTableResponse)(nil),    // 71: millrace.connector.v1.ScanTableResponse
+	(*ScannedColumn)(nil),        // 72: millrace.connector.v1.ScannedColumn
+	(*CheckOffsetsRequest)(nil),  // 73: millrace.connector.v1.CheckOffsetsRequest
+	(*CheckOffsetsResponse)(nil), // 74: millrace.connector.v1.CheckOffsetsResponse
+	(*ReadSecretRequest)(nil),    // 75: millrace.connector.v1.ReadSecretRequest
+	(*ReadSecretResponse)(nil),   // 76: millrace.connector.v1.ReadSecretResponse
+	(*PartRequest)(nil),          // 77: millrace.connector.v1.PartRequest
+	(*PartResponse)(nil),         // 78: millrace.connector.v1.PartResponse
+	(*OpenPart)(nil),             // 79: millrace.connector.v1.OpenPart
+	(*PartRecord)(nil),           // 80: millrace.connector.v1.PartRecord
+	(*PartHeader)(nil),           // 81: millrace.connector.v1.PartHeader
+	(*PartResult)(nil),           // 82: millrace.connector.v1.PartResult
+	nil,                          // 83: millrace.connector.v1.ValidateRequest.ConfigEntry
+	nil,                          // 84: millrace.connector.v1.Open.ConfigEntry
+	nil,                          // 85: millrace.connector.v1.Open.TaskConfigEntry
+	nil,                          // 86: millrace.connector.v1.Progress.DetailEntry
+	nil,                          // 87: millrace.connector.v1.TaskConfig.ConfigEntry
+	nil,                          // 88: millrace.connector.v1.PlanTargetsRequest.ConfigEntry
+	nil,                          // 89: millrace.connector.v1.ScanTableRequest.ConfigEntry
+	nil,                          // 90: millrace.connector.v1.CheckOffsetsRequest.ConfigEntry
+	nil,                          // 91: millrace.connector.v1.ReadSecretRequest.ConfigEntry
+	nil,                          // 92: millrace.connector.v1.OpenPart.ConfigEntry
 }
 var file_connector_v1_connector_proto_depIdxs = []int32{
 	7,   // 0: millrace.connector.v1.DescribeResponse.classes:type_name -> millrace.connector.v1.Class
 	0,   // 1: millrace.connector.v1.Class.kind:type_name -> millrace.connector.v1.Kind
 	8,   // 2: millrace.connector.v1.Class.config:type_name -> millrace.connector.v1.ConfigKey
 	1,   // 3: millrace.connector.v1.Class.planning:type_name -> millrace.connector.v1.Planning
-	81,  // 4: millrace.connector.v1.ValidateRequest.config:type_name -> millrace.connector.v1.ValidateRequest.ConfigEntry
+	83,  // 4: millrace.connector.v1.ValidateRequest.config:type_name -> millrace.connector.v1.ValidateRequest.ConfigEntry
 	11,  // 5: millrace.connector.v1.ValidateResponse.keys:type_name -> millrace.connector.v1.CheckedKey
 	8,   // 6: millrace.connector.v1.CheckedKey.definition:type_name -> millrace.connector.v1.ConfigKey
-	13,  // 7: millrace.connector.v1.Failure.blocked:type_name -> millrace.connector.v1.Blocked
-	82,  // 8: millrace.connector.v1.Open.config:type_name -> millrace.connector.v1.Open.ConfigEntry
-	83,  // 9: millrace.connector.v1.Open.task_config:type_name -> millrace.connector.v1.Open.TaskConfigEntry
-	84,  // 10: millrace.connector.v1.Progress.detail:type_name -> millrace.connector.v1.Progress.DetailEntry
-	17,  // 11: millrace.connector.v1.Progress.findings:type_name -> millrace.connector.v1.Findings
-	18,  // 12: millrace.connector.v1.Findings.findings:type_name -> millrace.connector.v1.Finding
-	20,  // 13: millrace.connector.v1.StoredOffsets.offsets:type_name -> millrace.connector.v1.SourceOffset
-	14,  // 14: millrace.connector.v1.PlanRequest.open:type_name -> millrace.connector.v1.Open
-	24,  // 15: millrace.connector.v1.PlanRequest.make:type_name -> millrace.connector.v1.MakePlan
-	22,  // 16: millrace.connector.v1.PlanRequest.offsets:type_name -> millrace.connector.v1.StoredOffsets
-	19,  // 17: millrace.connector.v1.PlanRequest.stop:type_name -> millrace.connector.v1.Stop
-	15,  // 18: millrace.connector.v1.PlanResponse.opened:type_name -> millrace.connector.v1.Opened
-	27,  // 19: millrace.connector.v1.PlanResponse.plan:type_name -> millrace.connector.v1.TaskPlan
-	26,  // 20: millrace.connector.v1.PlanResponse.changed:type_name -> millrace.connector.v1.Changed
-	21,  // 21: millrace.connector.v1.PlanResponse.read_offsets:type_name -> millrace.connector.v1.ReadOffsets
-	12,  // 22: millrace.connector.v1.PlanResponse.failure:type_name -> millrace.connector.v1.Failure
-	28,  // 23: millrace.connector.v1.TaskPlan.tasks:type_name -> millrace.connector.v1.TaskConfig
-	85,  // 24: millrace.connector.v1.TaskConfig.config:type_name -> millrace.connector.v1.TaskConfig.ConfigEntry
-	14,  // 25: millrace.connector.v1.SourceRequest.open:type_name -> millrace.connector.v1.Open
-	22,  // 26: millrace.connector.v1.SourceRequest.offsets:type_name -> millrace.connector.v1.StoredOffsets
-	32,  // 27: millrace.connector.v1.SourceRequest.committed:type_name -> millrace.connector.v1.Committed
-	19,  // 28: millrace.connector.v1.SourceRequest.stop:type_name -> millrace.connector.v1.Stop
-	15,  // 29: millrace.connector.v1.SourceResponse.opened:type_name -> millrace.connector.v1.Opened
-	21,  // 30: millrace.connector.v1.SourceResponse.read_offsets:type_name -> millrace.connector.v1.ReadOffsets
-	31,  // 31: millrace.connector.v1.SourceResponse.batch:type_name -> millrace.connector.v1.SourceBatch
-	12,  // 32: millrace.connector.v1.SourceResponse.failure:type_name -> millrace.connector.v1.Failure
-	16,  // 33: millrace.connector.v1.SourceResponse.progress:type_name -> millrace.connector.v1.Progress
-	34,  // 34: millrace.connector.v1.SourceBatch.records:type_name -> millrace.connector.v1.Record
-	20,  // 35: millrace.connector.v1.SourceBatch.offsets:type_name -> millrace.connector.v1.SourceOffset
-	42,  // 36: millrace.connector.v1.SourceBatch.tables:type_name -> millrace.connector.v1.Table
-	33,  // 37: millrace.connector.v1.Committed.written:type_name -> millrace.connector.v1.Written
-	35,  // 38: millrace.connector.v1.Record.headers:type_name -> millrace.connector.v1.Header
-	2,   // 39: millrace.connector.v1.Record.key_form:type_name -> millrace.connector.v1.Form
-	2,   // 40: millrace.connector.v1.Record.value_form:type_name -> millrace.connector.v1.Form
-	36,  // 41: millrace.connector.v1.Record.change:type_name -> millrace.connector.v1.Change
-	40,  // 42: millrace.connector.v1.Record.row_key:type_name -> millrace.connector.v1.RowKey
-	2,   // 43: millrace.connector.v1.Header.form:type_name -> millrace.connector.v1.Form
-	40,  // 44: millrace.connector.v1.Header.row:type_name -> millrace.connector.v1.RowKey
-	3,   // 45: millrace.connector.v1.Change.op:type_name -> millrace.connector.v1.Op
-	38,  // 46: millrace.connector.v1.Change.before:type_name -> millrace.connector.v1.Row
-	38,  // 47: millrace.connector.v1.Change.after:type_name -> millrace.connector.v1.Row
-	41,  // 48: millrace.connector.v1.Change.source:type_name -> millrace.connector.v1.ChangeSource
-	40,  // 49: millrace.connector.v1.Change.key_only:type_name -> millrace.connector.v1.RowKey
-	37,  // 50: millrace.connector.v1.Change.changes:type_name -> millrace.connector.v1.TableChange
-	39,  // 51: millrace.connector.v1.Row.cells:type_name -> millrace.connector.v1.Cell
-	38,  // 52: millrace.connector.v1.RowKey.row:type_name -> millrace.connector.v1.Row
-	44,  // 53: millrace.connector.v1.Table.columns:type_name -> millrace.connector.v1.Column
-	43,  // 54: millrace.connector.v1.Table.envelope:type_name -> millrace.connector.v1.Envelope
-	35,  // 55: millrace.connector.v1.Envelope.headers:type_name -> millrace.connector.v1.Header
-	4,   // 56: millrace.connector.v1.Column.family:type_name -> millrace.connector.v1.Family
-	44,  // 57: millrace.connector.v1.Column.items:type_name -> millrace.connector.v1.Column
-	39,  // 58: millrace.connector.v1.Column.filled:type_name -> millrace.connector.v1.Cell
-	14,  // 59: millrace.connector.v1.SinkRequest.open:type_name -> millrace.connector.v1.Open
-	47,  // 60: millrace.connector.v1.SinkRequest.assigned:type_name -> millrace.connector.v1.Assigned
-	51,  // 61: millrace.connector.v1.SinkRequest.records:type_name -> millrace.connector.v1.SinkRecords
-	54,  // 62: millrace.connector.v1.SinkRequest.flush:type_name -> millrace.connector.v1.Flush
-	57,  // 63: millrace.connector.v1.SinkRequest.skipped:type_name -> millrace.connector.v1.Skipped
-	19,  // 64: millrace.connector.v1.SinkRequest.stop:type_name -> millrace.connector.v1.Stop
-	58,  // 65: millrace.connector.v1.SinkRequest.follow:type_name -> millrace.connector.v1.FollowTable
-	61,  // 66: millrace.connector.v1.SinkRequest.notes:type_name -> millrace.connector.v1.Notes
-	15,  // 67: millrace.connector.v1.SinkResponse.opened:type_name -> millrace.connector.v1.Opened
-	49,  // 68: millrace.connector.v1.SinkResponse.positions:type_name -> millrace.connector.v1.TopicOffsets
-	52,  // 69: millrace.connector.v1.SinkResponse.put:type_name -> millrace.connector.v1.Put
-	55,  // 70: millrace.connector.v1.SinkResponse.flushed:type_name -> millrace.connector.v1.Flushed
-	56,  // 71: millrace.connector.v1.SinkResponse.rejected:type_name -> millrace.connector.v1.Rejected
-	49,  // 72: millrace.connector.v1.SinkResponse.rewind:type_name -> millrace.connector.v1.TopicOffsets
-	12,  // 73: millrace.connector.v1.SinkResponse.failure:type_name -> millrace.connector.v1.Failure
-	16,  // 74: millrace.connector.v1.SinkResponse.progress:type_name -> millrace.connector.v1.Progress
-	59,  // 75: millrace.connector.v1.SinkResponse.followed:type_name -> millrace.connector.v1.Followed
-	60,  // 76: millrace.connector.v1.SinkResponse.use_notes:type_name -> millrace.connector.v1.UseNotes
-	48,  // 77: millrace.connector.v1.Assigned.partitions:type_name -> millrace.connector.v1.AssignedPartition
-	50,  // 78: millrace.connector.v1.TopicOffsets.offsets:type_name -> millrace.connector.v1.TopicOffset
-	34,  // 79: millrace.connector.v1.SinkRecords.records:type_name -> millrace.connector.v1.Record
-	42,  // 80: millrace.connector.v1.SinkRecords.tables:type_name -> millrace.connector.v1.Table
-	53,  // 81: millrace.connector.v1.Put.bad:type_name -> millrace.connector.v1.BadRecord
-	12,  // 82: millrace.connector.v1.Put.failure:type_name -> millrace.connector.v1.Failure
-	50,  // 83: millrace.connector.v1.Flushed.offsets:type_name -> millrace.connector.v1.TopicOffset
-	53,  // 84: millrace.connector.v1.Flushed.bad:type_name -> millrace.connector.v1.BadRecord
-	12,  // 85: millrace.connector.v1.Flushed.failure:type_name -> millrace.connector.v1.Failure
-	34,  // 86: millrace.connector.v1.Rejected.record:type_name -> millrace.connector.v1.Record
-	51,  // 87: millrace.connector.v1.FollowTable.sample:type_name -> millrace.connector.v1.SinkRecords
-	18,  // 88: millrace.connector.v1.Followed.finding:type_name -> millrace.connector.v1.Finding
-	12,  // 89: millrace.connector.v1.Followed.failure:type_name -> millrace.connector.v1.Failure
-	62,  // 90: millrace.connector.v1.UseNotes.save:type_name -> millrace.connector.v1.Note
-	62,  // 91: millrace.connector.v1.Notes.notes:type_name -> millrace.connector.v1.Note
-	86,  // 92: millrace.connector.v1.PlanTargetsRequest.config:type_name -> millrace.connector.v1.PlanTargetsRequest.ConfigEntry
-	64,  // 93: millrace.connector.v1.PlanTargetsRequest.tables:type_name -> millrace.connector.v1.SurveyedTable
-	42,  // 94: millrace.connector.v1.SurveyedTable.table:type_name -> millrace.connector.v1.Table
-	66,  // 95: millrace.connector.v1.PlanTargetsResponse.plans:type_name -> millrace.connector.v1.TargetPlan
-	67,  // 96: millrace.connector.v1.TargetPlan.columns:type_name -> millrace.connector.v1.ColumnPlan
-	18,  // 97: millrace.connector.v1.TargetPlan.findings:type_name -> millrace.connector.v1.Finding
-	87,  // 98: millrace.connector.v1.ScanTableRequest.config:type_name -> millrace.connector.v1.ScanTableRequest.ConfigEntry
-	70,  // 99: millrace.connector.v1.ScanTableResponse.columns:type_name -> millrace.connector.v1.ScannedColumn
-	88,  // 100: millrace.connector.v1.CheckOffsetsRequest.config:type_name -> millrace.connector.v1.CheckOffsetsRequest.ConfigEntry
-	20,  // 101: millrace.connector.v1.CheckOffsetsRequest.offsets:type_name -> millrace.connector.v1.SourceOffset
-	89,  // 102: millrace.connector.v1.ReadSecretRequest.config:type_name -> millrace.connector.v1.ReadSecretRequest.ConfigEntry
-	77,  // 103: millrace.connector.v1.PartRequest.open:type_name -> millrace.connector.v1.OpenPart
-	78,  // 104: millrace.connector.v1.PartRequest.record:type_name -> millrace.connector.v1.PartRecord
-	19,  // 105: millrace.connector.v1.PartRequest.stop:type_name -> millrace.connector.v1.Stop
-	15,  // 106: millrace.connector.v1.PartResponse.opened:type_name -> millrace.connector.v1.Opened
-	80,  // 107: millrace.connector.v1.PartResponse.result:type_name -> millrace.connector.v1.PartResult
-	12,  // 108: millrace.connector.v1.PartResponse.failure:type_name -> millrace.connector.v1.Failure
-	0,   // 109: millrace.connector.v1.OpenPart.kind:type_name -> millrace.connector.v1.Kind
-	90,  // 110: millrace.connector.v1.OpenPart.config:type_name -> millrace.connector.v1.OpenPart.ConfigEntry
-	79,  // 111: millrace.connector.v1.PartRecord.headers:type_name -> millrace.connector.v1.PartHeader
-	78,  // 112: millrace.connector.v1.PartResult.record:type_name -> millrace.connector.v1.PartRecord
-	12,  // 113: millrace.connector.v1.PartResult.failure:type_name -> millrace.connector.v1.Failure
-	5,   // 114: millrace.connector.v1.Connector.Describe:input_type -> millrace.connector.v1.DescribeRequest
-	9,   // 115: millrace.connector.v1.Connector.Validate:input_type -> millrace.connector.v1.ValidateRequest
-	23,  // 116: millrace.connector.v1.Connector.Plan:input_type -> millrace.connector.v1.PlanRequest
-	29,  // 117: millrace.connector.v1.Connector.Source:input_type -> millrace.connector.v1.SourceRequest
-	45,  // 118: millrace.connector.v1.Connector.Sink:input_type -> millrace.connector.v1.SinkRequest
-	71,  // 119: millrace.connector.v1.Connector.CheckOffsets:input_type -> millrace.connector.v1.CheckOffsetsRequest
-	73,  // 120: millrace.connector.v1.Connector.ReadSecret:input_type -> millrace.connector.v1.ReadSecretRequest
-	75,  // 121: millrace.connector.v1.Connector.Part:input_type -> millrace.connector.v1.PartRequest
-	63,  // 122: millrace.connector.v1.Targets.PlanTargets:input_type -> millrace.connector.v1.PlanTargetsRequest
-	68,  // 123: millrace.connector.v1.Targets.ScanTable:input_type -> millrace.connector.v1.ScanTableRequest
-	6,   // 124: millrace.connector.v1.Connector.Describe:output_type -> millrace.connector.v1.DescribeResponse
-	10,  // 125: millrace.connector.v1.Connector.Validate:output_type -> millrace.connector.v1.ValidateResponse
-	25,  // 126: millrace.connector.v1.Connector.Plan:output_type -> millrace.connector.v1.PlanResponse
-	30,  // 127: millrace.connector.v1.Connector.Source:output_type -> millrace.connector.v1.SourceResponse
-	46,  // 128: millrace.connector.v1.Connector.Sink:output_type -> millrace.connector.v1.SinkResponse
-	72,  // 129: millrace.connector.v1.Connector.CheckOffsets:output_type -> millrace.connector.v1.CheckOffsetsResponse
-	74,  // 130: millrace.connector.v1.Connector.ReadSecret:output_type -> millrace.connector.v1.ReadSecretResponse
-	76,  // 131: millrace.connector.v1.Connector.Part:output_type -> millrace.connector.v1.PartResponse
-	65,  // 132: millrace.connector.v1.Targets.PlanTargets:output_type -> millrace.connector.v1.PlanTargetsResponse
-	69,  // 133: millrace.connector.v1.Targets.ScanTable:output_type -> millrace.connector.v1.ScanTableResponse
-	124, // [124:134] is the sub-list for method output_type
-	114, // [114:124] is the sub-list for method input_type
-	114, // [114:114] is the sub-list for extension type_name
-	114, // [114:114] is the sub-list for extension extendee
-	0,   // [0:114] is the sub-list for field type_name
+	13,  // 7: millrace.connector.v1.CheckedKey.mentions:type_name -> millrace.connector.v1.Mentions
+	15,  // 8: millrace.connector.v1.Failure.blocked:type_name -> millrace.connector.v1.Blocked
+	13,  // 9: millrace.connector.v1.Failure.mentions:type_name -> millrace.connector.v1.Mentions
+	14,  // 10: millrace.connector.v1.Mentions.keys:type_name -> millrace.connector.v1.Span
+	84,  // 11: millrace.connector.v1.Open.config:type_name -> millrace.connector.v1.Open.ConfigEntry
+	85,  // 12: millrace.connector.v1.Open.task_config:type_name -> millrace.connector.v1.Open.TaskConfigEntry
+	86,  // 13: millrace.connector.v1.Progress.detail:type_name -> millrace.connector.v1.Progress.DetailEntry
+	19,  // 14: millrace.connector.v1.Progress.findings:type_name -> millrace.connector.v1.Findings
+	20,  // 15: millrace.connector.v1.Findings.findings:type_name -> millrace.connector.v1.Finding
+	13,  // 16: millrace.connector.v1.Finding.mentions:type_name -> millrace.connector.v1.Mentions
+	22,  // 17: millrace.connector.v1.StoredOffsets.offsets:type_name -> millrace.connector.v1.SourceOffset
+	16,  // 18: millrace.connector.v1.PlanRequest.open:type_name -> millrace.connector.v1.Open
+	26,  // 19: millrace.connector.v1.PlanRequest.make:type_name -> millrace.connector.v1.MakePlan
+	24,  // 20: millrace.connector.v1.PlanRequest.offsets:type_name -> millrace.connector.v1.StoredOffsets
+	21,  // 21: millrace.connector.v1.PlanRequest.stop:type_name -> millrace.connector.v1.Stop
+	17,  // 22: millrace.connector.v1.PlanResponse.opened:type_name -> millrace.connector.v1.Opened
+	29,  // 23: millrace.connector.v1.PlanResponse.plan:type_name -> millrace.connector.v1.TaskPlan
+	28,  // 24: millrace.connector.v1.PlanResponse.changed:type_name -> millrace.connector.v1.Changed
+	23,  // 25: millrace.connector.v1.PlanResponse.read_offsets:type_name -> millrace.connector.v1.ReadOffsets
+	12,  // 26: millrace.connector.v1.PlanResponse.failure:type_name -> millrace.connector.v1.Failure
+	30,  // 27: millrace.connector.v1.TaskPlan.tasks:type_name -> millrace.connector.v1.TaskConfig
+	87,  // 28: millrace.connector.v1.TaskConfig.config:type_name -> millrace.connector.v1.TaskConfig.ConfigEntry
+	16,  // 29: millrace.connector.v1.SourceRequest.open:type_name -> millrace.connector.v1.Open
+	24,  // 30: millrace.connector.v1.SourceRequest.offsets:type_name -> millrace.connector.v1.StoredOffsets
+	34,  // 31: millrace.connector.v1.SourceRequest.committed:type_name -> millrace.connector.v1.Committed
+	21,  // 32: millrace.connector.v1.SourceRequest.stop:type_name -> millrace.connector.v1.Stop
+	17,  // 33: millrace.connector.v1.SourceResponse.opened:type_name -> millrace.connector.v1.Opened
+	23,  // 34: millrace.connector.v1.SourceResponse.read_offsets:type_name -> millrace.connector.v1.ReadOffsets
+	33,  // 35: millrace.connector.v1.SourceResponse.batch:type_name -> millrace.connector.v1.SourceBatch
+	12,  // 36: millrace.connector.v1.SourceResponse.failure:type_name -> millrace.connector.v1.Failure
+	18,  // 37: millrace.connector.v1.SourceResponse.progress:type_name -> millrace.connector.v1.Progress
+	36,  // 38: millrace.connector.v1.SourceBatch.records:type_name -> millrace.connector.v1.Record
+	22,  // 39: millrace.connector.v1.SourceBatch.offsets:type_name -> millrace.connector.v1.SourceOffset
+	44,  // 40: millrace.connector.v1.SourceBatch.tables:type_name -> millrace.connector.v1.Table
+	35,  // 41: millrace.connector.v1.Committed.written:type_name -> millrace.connector.v1.Written
+	37,  // 42: millrace.connector.v1.Record.headers:type_name -> millrace.connector.v1.Header
+	2,   // 43: millrace.connector.v1.Record.key_form:type_name -> millrace.connector.v1.Form
+	2,   // 44: millrace.connector.v1.Record.value_form:type_name -> millrace.connector.v1.Form
+	38,  // 45: millrace.connector.v1.Record.change:type_name -> millrace.connector.v1.Change
+	42,  // 46: millrace.connector.v1.Record.row_key:type_name -> millrace.connector.v1.RowKey
+	2,   // 47: millrace.connector.v1.Header.form:type_name -> millrace.connector.v1.Form
+	42,  // 48: millrace.connector.v1.Header.row:type_name -> millrace.connector.v1.RowKey
+	3,   // 49: millrace.connector.v1.Change.op:type_name -> millrace.connector.v1.Op
+	40,  // 50: millrace.connector.v1.Change.before:type_name -> millrace.connector.v1.Row
+	40,  // 51: millrace.connector.v1.Change.after:type_name -> millrace.connector.v1.Row
+	43,  // 52: millrace.connector.v1.Change.source:type_name -> millrace.connector.v1.ChangeSource
+	42,  // 53: millrace.connector.v1.Change.key_only:type_name -> millrace.connector.v1.RowKey
+	39,  // 54: millrace.connector.v1.Change.changes:type_name -> millrace.connector.v1.TableChange
+	41,  // 55: millrace.connector.v1.Row.cells:type_name -> millrace.connector.v1.Cell
+	40,  // 56: millrace.connector.v1.RowKey.row:type_name -> millrace.connector.v1.Row
+	46,  // 57: millrace.connector.v1.Table.columns:type_name -> millrace.connector.v1.Column
+	45,  // 58: millrace.connector.v1.Table.envelope:type_name -> millrace.connector.v1.Envelope
+	37,  // 59: millrace.connector.v1.Envelope.headers:type_name -> millrace.connector.v1.Header
+	4,   // 60: millrace.connector.v1.Column.family:type_name -> millrace.connector.v1.Family
+	46,  // 61: millrace.connector.v1.Column.items:type_name -> millrace.connector.v1.Column
+	41,  // 62: millrace.connector.v1.Column.filled:type_name -> millrace.connector.v1.Cell
+	16,  // 63: millrace.connector.v1.SinkRequest.open:type_name -> millrace.connector.v1.Open
+	49,  // 64: millrace.connector.v1.SinkRequest.assigned:type_name -> millrace.connector.v1.Assigned
+	53,  // 65: millrace.connector.v1.SinkRequest.records:type_name -> millrace.connector.v1.SinkRecords
+	56,  // 66: millrace.connector.v1.SinkRequest.flush:type_name -> millrace.connector.v1.Flush
+	59,  // 67: millrace.connector.v1.SinkRequest.skipped:type_name -> millrace.connector.v1.Skipped
+	21,  // 68: millrace.connector.v1.SinkRequest.stop:type_name -> millrace.connector.v1.Stop
+	60,  // 69: millrace.connector.v1.SinkRequest.follow:type_name -> millrace.connector.v1.FollowTable
+	63,  // 70: millrace.connector.v1.SinkRequest.notes:type_name -> millrace.connector.v1.Notes
+	17,  // 71: millrace.connector.v1.SinkResponse.opened:type_name -> millrace.connector.v1.Opened
+	51,  // 72: millrace.connector.v1.SinkResponse.positions:type_name -> millrace.connector.v1.TopicOffsets
+	54,  // 73: millrace.connector.v1.SinkResponse.put:type_name -> millrace.connector.v1.Put
+	57,  // 74: millrace.connector.v1.SinkResponse.flushed:type_name -> millrace.connector.v1.Flushed
+	58,  // 75: millrace.connector.v1.SinkResponse.rejected:type_name -> millrace.connector.v1.Rejected
+	51,  // 76: millrace.connector.v1.SinkResponse.rewind:type_name -> millrace.connector.v1.TopicOffsets
+	12,  // 77: millrace.connector.v1.SinkResponse.failure:type_name -> millrace.connector.v1.Failure
+	18,  // 78: millrace.connector.v1.SinkResponse.progress:type_name -> millrace.connector.v1.Progress
+	61,  // 79: millrace.connector.v1.SinkResponse.followed:type_name -> millrace.connector.v1.Followed
+	62,  // 80: millrace.connector.v1.SinkResponse.use_notes:type_name -> millrace.connector.v1.UseNotes
+	50,  // 81: millrace.connector.v1.Assigned.partitions:type_name -> millrace.connector.v1.AssignedPartition
+	52,  // 82: millrace.connector.v1.TopicOffsets.offsets:type_name -> millrace.connector.v1.TopicOffset
+	36,  // 83: millrace.connector.v1.SinkRecords.records:type_name -> millrace.connector.v1.Record
+	44,  // 84: millrace.connector.v1.SinkRecords.tables:type_name -> millrace.connector.v1.Table
+	55,  // 85: millrace.connector.v1.Put.bad:type_name -> millrace.connector.v1.BadRecord
+	12,  // 86: millrace.connector.v1.Put.failure:type_name -> millrace.connector.v1.Failure
+	13,  // 87: millrace.connector.v1.BadRecord.mentions:type_name -> millrace.connector.v1.Mentions
+	52,  // 88: millrace.connector.v1.Flushed.offsets:type_name -> millrace.connector.v1.TopicOffset
+	55,  // 89: millrace.connector.v1.Flushed.bad:type_name -> millrace.connector.v1.BadRecord
+	12,  // 90: millrace.connector.v1.Flushed.failure:type_name -> millrace.connector.v1.Failure
+	36,  // 91: millrace.connector.v1.Rejected.record:type_name -> millrace.connector.v1.Record
+	53,  // 92: millrace.connector.v1.FollowTable.sample:type_name -> millrace.connector.v1.SinkRecords
+	20,  // 93: millrace.connector.v1.Followed.finding:type_name -> millrace.connector.v1.Finding
+	12,  // 94: millrace.connector.v1.Followed.failure:type_name -> millrace.connector.v1.Failure
+	64,  // 95: millrace.connector.v1.UseNotes.save:type_name -> millrace.connector.v1.Note
+	64,  // 96: millrace.connector.v1.Notes.notes:type_name -> millrace.connector.v1.Note
+	88,  // 97: millrace.connector.v1.PlanTargetsRequest.config:type_name -> millrace.connector.v1.PlanTargetsRequest.ConfigEntry
+	66,  // 98: millrace.connector.v1.PlanTargetsRequest.tables:type_name -> millrace.connector.v1.SurveyedTable
+	44,  // 99: millrace.connector.v1.SurveyedTable.table:type_name -> millrace.connector.v1.Table
+	68,  // 100: millrace.connector.v1.PlanTargetsResponse.plans:type_name -> millrace.connector.v1.TargetPlan
+	69,  // 101: millrace.connector.v1.TargetPlan.columns:type_name -> millrace.connector.v1.ColumnPlan
+	20,  // 102: millrace.connector.v1.TargetPlan.findings:type_name -> millrace.connector.v1.Finding
+	89,  // 103: millrace.connector.v1.ScanTableRequest.config:type_name -> millrace.connector.v1.ScanTableRequest.ConfigEntry
+	72,  // 104: millrace.connector.v1.ScanTableResponse.columns:type_name -> millrace.connector.v1.ScannedColumn
+	90,  // 105: millrace.connector.v1.CheckOffsetsRequest.config:type_name -> millrace.connector.v1.CheckOffsetsRequest.ConfigEntry
+	22,  // 106: millrace.connector.v1.CheckOffsetsRequest.offsets:type_name -> millrace.connector.v1.SourceOffset
+	91,  // 107: millrace.connector.v1.ReadSecretRequest.config:type_name -> millrace.connector.v1.ReadSecretRequest.ConfigEntry
+	79,  // 108: millrace.connector.v1.PartRequest.open:type_name -> millrace.connector.v1.OpenPart
+	80,  // 109: millrace.connector.v1.PartRequest.record:type_name -> millrace.connector.v1.PartRecord
+	21,  // 110: millrace.connector.v1.PartRequest.stop:type_name -> millrace.connector.v1.Stop
+	17,  // 111: millrace.connector.v1.PartResponse.opened:type_name -> millrace.connector.v1.Opened
+	82,  // 112: millrace.connector.v1.PartResponse.result:type_name -> millrace.connector.v1.PartResult
+	12,  // 113: millrace.connector.v1.PartResponse.failure:type_name -> millrace.connector.v1.Failure
+	0,   // 114: millrace.connector.v1.OpenPart.kind:type_name -> millrace.connector.v1.Kind
+	92,  // 115: millrace.connector.v1.OpenPart.config:type_name -> millrace.connector.v1.OpenPart.ConfigEntry
+	81,  // 116: millrace.connector.v1.PartRecord.headers:type_name -> millrace.connector.v1.PartHeader
+	80,  // 117: millrace.connector.v1.PartResult.record:type_name -> millrace.connector.v1.PartRecord
+	12,  // 118: millrace.connector.v1.PartResult.failure:type_name -> millrace.connector.v1.Failure
+	5,   // 119: millrace.connector.v1.Connector.Describe:input_type -> millrace.connector.v1.DescribeRequest
+	9,   // 120: millrace.connector.v1.Connector.Validate:input_type -> millrace.connector.v1.ValidateRequest
+	25,  // 121: millrace.connector.v1.Connector.Plan:input_type -> millrace.connector.v1.PlanRequest
+	31,  // 122: millrace.connector.v1.Connector.Source:input_type -> millrace.connector.v1.SourceRequest
+	47,  // 123: millrace.connector.v1.Connector.Sink:input_type -> millrace.connector.v1.SinkRequest
+	73,  // 124: millrace.connector.v1.Connector.CheckOffsets:input_type -> millrace.connector.v1.CheckOffsetsRequest
+	75,  // 125: millrace.connector.v1.Connector.ReadSecret:input_type -> millrace.connector.v1.ReadSecretRequest
+	77,  // 126: millrace.connector.v1.Connector.Part:input_type -> millrace.connector.v1.PartRequest
+	65,  // 127: millrace.connector.v1.Targets.PlanTargets:input_type -> millrace.connector.v1.PlanTargetsRequest
+	70,  // 128: millrace.connector.v1.Targets.ScanTable:input_type -> millrace.connector.v1.ScanTableRequest
+	6,   // 129: millrace.connector.v1.Connector.Describe:output_type -> millrace.connector.v1.DescribeResponse
+	10,  // 130: millrace.connector.v1.Connector.Validate:output_type -> millrace.connector.v1.ValidateResponse
+	27,  // 131: millrace.connector.v1.Connector.Plan:output_type -> millrace.connector.v1.PlanResponse
+	32,  // 132: millrace.connector.v1.Connector.Source:output_type -> millrace.connector.v1.SourceResponse
+	48,  // 133: millrace.connector.v1.Connector.Sink:output_type -> millrace.connector.v1.SinkResponse
+	74,  // 134: millrace.connector.v1.Connector.CheckOffsets:output_type -> millrace.connector.v1.CheckOffsetsResponse
+	76,  // 135: millrace.connector.v1.Connector.ReadSecret:output_type -> millrace.connector.v1.ReadSecretResponse
+	78,  // 136: millrace.connector.v1.Connector.Part:output_type -> millrace.connector.v1.PartResponse
+	67,  // 137: millrace.connector.v1.Targets.PlanTargets:output_type -> millrace.connector.v1.PlanTargetsResponse
+	71,  // 138: millrace.connector.v1.Targets.ScanTable:output_type -> millrace.connector.v1.ScanTableResponse
+	129, // [129:139] is the sub-list for method output_type
+	119, // [119:129] is the sub-list for method input_type
+	119, // [119:119] is the sub-list for extension type_name
+	119, // [119:119] is the sub-list for extension extendee
+	0,   // [0:119] is the sub-list for field type_name
 }
 
 func init() { file_connector_v1_connector_proto_init() }
@@ -7451,36 +7618,36 @@ func file_connector_v1_connector_proto_init() {
 	}
 	file_connector_v1_connector_proto_msgTypes[3].OneofWrappers = []any{}
 	file_connector_v1_connector_proto_msgTypes[6].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[15].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[18].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[17].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[20].OneofWrappers = []any{
 		(*PlanRequest_Open)(nil),
 		(*PlanRequest_Make)(nil),
 		(*PlanRequest_Offsets)(nil),
 		(*PlanRequest_Stop)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[20].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[22].OneofWrappers = []any{
 		(*PlanResponse_Opened)(nil),
 		(*PlanResponse_Plan)(nil),
 		(*PlanResponse_Changed)(nil),
 		(*PlanResponse_ReadOffsets)(nil),
 		(*PlanResponse_Failure)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[24].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[26].OneofWrappers = []any{
 		(*SourceRequest_Open)(nil),
 		(*SourceRequest_Offsets)(nil),
 		(*SourceRequest_Committed)(nil),
 		(*SourceRequest_Stop)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[25].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[27].OneofWrappers = []any{
 		(*SourceResponse_Opened)(nil),
 		(*SourceResponse_ReadOffsets)(nil),
 		(*SourceResponse_Batch)(nil),
 		(*SourceResponse_Failure)(nil),
 		(*SourceResponse_Progress)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[29].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[30].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[34].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[31].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[32].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[36].OneofWrappers = []any{
 		(*Cell_IntValue)(nil),
 		(*Cell_UintValue)(nil),
 		(*Cell_FloatValue)(nil),
@@ -7489,8 +7656,8 @@ func file_connector_v1_connector_proto_init() {
 		(*Cell_BytesValue)(nil),
 		(*Cell_Absent)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[39].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[40].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[41].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[42].OneofWrappers = []any{
 		(*SinkRequest_Open)(nil),
 		(*SinkRequest_Assigned)(nil),
 		(*SinkRequest_Records)(nil),
@@ -7500,7 +7667,7 @@ func file_connector_v1_connector_proto_init() {
 		(*SinkRequest_Follow)(nil),
 		(*SinkRequest_Notes)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[41].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[43].OneofWrappers = []any{
 		(*SinkResponse_Opened)(nil),
 		(*SinkResponse_Positions)(nil),
 		(*SinkResponse_Put)(nil),
@@ -7512,29 +7679,29 @@ func file_connector_v1_connector_proto_init() {
 		(*SinkResponse_Followed)(nil),
 		(*SinkResponse_UseNotes)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[43].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[57].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[68].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[69].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[70].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[45].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[59].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[70].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[71].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[72].OneofWrappers = []any{
 		(*PartRequest_Open)(nil),
 		(*PartRequest_Record)(nil),
 		(*PartRequest_Stop)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[71].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[73].OneofWrappers = []any{
 		(*PartResponse_Opened)(nil),
 		(*PartResponse_Result)(nil),
 		(*PartResponse_Failure)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[73].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[74].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[75].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[76].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_connector_v1_connector_proto_rawDesc), len(file_connector_v1_connector_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   86,
+			NumMessages:   88,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/proto/connector/codec"
 	connectorv1 "github.com/millrace/millrace/proto/connector/v1"
 )
@@ -137,7 +138,9 @@ func (*Server) Validate(ctx context.Context, q *connectorv1.ValidateRequest) (*c
 			problems = p.Validate(ctx, q.Config)
 		}
 		for _, x := range problems {
-			out.Keys = append(out.Keys, &connectorv1.CheckedKey{Name: x.Key, Visible: true, Errors: []string{plain(x.Message)}})
+			out.Keys = append(out.Keys, &connectorv1.CheckedKey{
+				Name: x.Key, Visible: true, Errors: []string{plain(x.Message)}, Mentions: codec.MentionsMessage(x.Mentions),
+			})
 		}
 		return nil
 	})
@@ -198,6 +201,7 @@ func failure(err error) *connectorv1.Failure {
 		Message: plain(err.Error()), Restart: connectors.WantsRestart(err),
 		Retriable: connectors.IsRetriable(err) || errors.Is(err, context.DeadlineExceeded),
 	}
+	f.Mentions = mentionsOf(err)
 	code, action := connectors.CodeOf(err)
 	f.Code, f.Action = plain(string(code)), plain(string(action))
 	if b, ok := errors.AsType[*connectors.BlockedError](err); ok {
@@ -207,6 +211,11 @@ func failure(err error) *connectorv1.Failure {
 		f.Trace = plain(string(p.stack))
 	}
 	return f
+}
+
+// mentionsOf returns the keys that an error names, or nil.
+func mentionsOf(err error) *connectorv1.Mentions {
+	return codec.MentionsMessage(configdef.MentionsOf(err).Within(err.Error()))
 }
 
 // plain is text that can be sent: gRPC ends a stream with text that is not UTF-8.

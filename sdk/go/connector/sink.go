@@ -259,7 +259,9 @@ func outcome(err error) ([]*connectorv1.BadRecord, *connectorv1.Failure) {
 	}
 	var bad []*connectorv1.BadRecord
 	for _, b := range connectors.Blamed(err) {
-		bad = append(bad, &connectorv1.BadRecord{Index: int32(b.Index), Reason: plain(b.Err.Error())})
+		bad = append(bad, &connectorv1.BadRecord{
+			Index: int32(b.Index), Reason: plain(b.Err.Error()), Mentions: mentionsOf(b.Err),
+		})
 	}
 	if len(bad) > 0 {
 		return bad, nil

@@ -4,8 +4,12 @@ import (
 	"errors"
 	"testing"
 
+	"google.golang.org/grpc/status"
+
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/proto/connector/codec"
+	connectorv1 "github.com/millrace/millrace/proto/connector/v1"
 )
 
 func TestSinkGivesTheAdviceForItsUser(t *testing.T) {
@@ -16,6 +20,17 @@ func TestSinkGivesTheAdviceForItsUser(t *testing.T) {
 		_, got := outcome(run.call(func() error { return cause }))
 		if got.GetMessage() != want || got.GetCode() != string(connectors.CodeNameConflict) {
 			t.Errorf("in a pipeline: %v: got %v, want %q", inPipeline, got, want)
+		}
+	}
+}
+
+func TestErrorsSendTheirMentions(t *testing.T) {
+	cause := configdef.Errorf("set %s", configdef.Ref("a.b"))
+	bad, _ := outcome(&connectors.RecordError{Err: cause})
+	detail, _ := status.Convert(statusOf(cause)).Details()[0].(*connectorv1.Mentions)
+	for i, sent := range []*connectorv1.Mentions{failure(cause).Mentions, bad[0].Mentions, detail} {
+		if codec.MentionsOf(sent) != configdef.MentionsOf(cause) {
+			t.Errorf("message %d has the mentions %v", i, sent)
 		}
 	}
 }

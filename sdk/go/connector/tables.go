@@ -53,7 +53,7 @@ func withSink[T any](config map[string]string, f func(T) error) error {
 		}
 		return f(task)
 	}); err != nil {
-		return status.Error(codes.Unknown, plain(err.Error()))
+		return statusOf(err)
 	}
 	return nil
 }
@@ -108,4 +108,15 @@ func (targets) ScanTable(
 		}
 		return stream.Send(m)
 	})
+}
+
+// statusOf returns an error as a gRPC status, with its mentions as a detail.
+func statusOf(err error) error {
+	s := status.New(codes.Unknown, plain(err.Error()))
+	if m := mentionsOf(err); m != nil {
+		if detailed, err := s.WithDetails(m); err == nil {
+			return detailed.Err()
+		}
+	}
+	return s.Err()
 }

@@ -249,23 +249,25 @@ class ValidateResponse(_message.Message):
     def __init__(self, keys: _Optional[_Iterable[_Union[CheckedKey, _Mapping]]] = ...) -> None: ...
 
 class CheckedKey(_message.Message):
-    __slots__ = ("definition", "name", "value", "recommended", "errors", "visible")
+    __slots__ = ("definition", "name", "value", "recommended", "errors", "visible", "mentions")
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     VALUE_FIELD_NUMBER: _ClassVar[int]
     RECOMMENDED_FIELD_NUMBER: _ClassVar[int]
     ERRORS_FIELD_NUMBER: _ClassVar[int]
     VISIBLE_FIELD_NUMBER: _ClassVar[int]
+    MENTIONS_FIELD_NUMBER: _ClassVar[int]
     definition: ConfigKey
     name: str
     value: str
     recommended: _containers.RepeatedScalarFieldContainer[str]
     errors: _containers.RepeatedScalarFieldContainer[str]
     visible: bool
-    def __init__(self, definition: _Optional[_Union[ConfigKey, _Mapping]] = ..., name: _Optional[str] = ..., value: _Optional[str] = ..., recommended: _Optional[_Iterable[str]] = ..., errors: _Optional[_Iterable[str]] = ..., visible: bool = ...) -> None: ...
+    mentions: Mentions
+    def __init__(self, definition: _Optional[_Union[ConfigKey, _Mapping]] = ..., name: _Optional[str] = ..., value: _Optional[str] = ..., recommended: _Optional[_Iterable[str]] = ..., errors: _Optional[_Iterable[str]] = ..., visible: bool = ..., mentions: _Optional[_Union[Mentions, _Mapping]] = ...) -> None: ...
 
 class Failure(_message.Message):
-    __slots__ = ("message", "retriable", "trace", "restart", "blocked", "code", "action")
+    __slots__ = ("message", "retriable", "trace", "restart", "blocked", "code", "action", "mentions")
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     RETRIABLE_FIELD_NUMBER: _ClassVar[int]
     TRACE_FIELD_NUMBER: _ClassVar[int]
@@ -273,6 +275,7 @@ class Failure(_message.Message):
     BLOCKED_FIELD_NUMBER: _ClassVar[int]
     CODE_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
+    MENTIONS_FIELD_NUMBER: _ClassVar[int]
     message: str
     retriable: bool
     trace: str
@@ -280,7 +283,24 @@ class Failure(_message.Message):
     blocked: Blocked
     code: str
     action: str
-    def __init__(self, message: _Optional[str] = ..., retriable: bool = ..., trace: _Optional[str] = ..., restart: bool = ..., blocked: _Optional[_Union[Blocked, _Mapping]] = ..., code: _Optional[str] = ..., action: _Optional[str] = ...) -> None: ...
+    mentions: Mentions
+    def __init__(self, message: _Optional[str] = ..., retriable: bool = ..., trace: _Optional[str] = ..., restart: bool = ..., blocked: _Optional[_Union[Blocked, _Mapping]] = ..., code: _Optional[str] = ..., action: _Optional[str] = ..., mentions: _Optional[_Union[Mentions, _Mapping]] = ...) -> None: ...
+
+class Mentions(_message.Message):
+    __slots__ = ("text", "keys")
+    TEXT_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    text: str
+    keys: _containers.RepeatedCompositeFieldContainer[Span]
+    def __init__(self, text: _Optional[str] = ..., keys: _Optional[_Iterable[_Union[Span, _Mapping]]] = ...) -> None: ...
+
+class Span(_message.Message):
+    __slots__ = ("start", "end")
+    START_FIELD_NUMBER: _ClassVar[int]
+    END_FIELD_NUMBER: _ClassVar[int]
+    start: int
+    end: int
+    def __init__(self, start: _Optional[int] = ..., end: _Optional[int] = ...) -> None: ...
 
 class Blocked(_message.Message):
     __slots__ = ("table", "topic", "partition", "offset")
@@ -360,18 +380,22 @@ class Findings(_message.Message):
     def __init__(self, check: _Optional[str] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ...) -> None: ...
 
 class Finding(_message.Message):
-    __slots__ = ("table", "message", "fix", "code", "action")
+    __slots__ = ("table", "message", "fix", "code", "action", "pipeline_fix", "mentions")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     FIX_FIELD_NUMBER: _ClassVar[int]
     CODE_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
+    PIPELINE_FIX_FIELD_NUMBER: _ClassVar[int]
+    MENTIONS_FIELD_NUMBER: _ClassVar[int]
     table: str
     message: str
     fix: str
     code: str
     action: str
-    def __init__(self, table: _Optional[str] = ..., message: _Optional[str] = ..., fix: _Optional[str] = ..., code: _Optional[str] = ..., action: _Optional[str] = ...) -> None: ...
+    pipeline_fix: str
+    mentions: Mentions
+    def __init__(self, table: _Optional[str] = ..., message: _Optional[str] = ..., fix: _Optional[str] = ..., code: _Optional[str] = ..., action: _Optional[str] = ..., pipeline_fix: _Optional[str] = ..., mentions: _Optional[_Union[Mentions, _Mapping]] = ...) -> None: ...
 
 class Stop(_message.Message):
     __slots__ = ()
@@ -857,12 +881,14 @@ class Put(_message.Message):
     def __init__(self, bad: _Optional[_Iterable[_Union[BadRecord, _Mapping]]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ...) -> None: ...
 
 class BadRecord(_message.Message):
-    __slots__ = ("index", "reason")
+    __slots__ = ("index", "reason", "mentions")
     INDEX_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
+    MENTIONS_FIELD_NUMBER: _ClassVar[int]
     index: int
     reason: str
-    def __init__(self, index: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
+    mentions: Mentions
+    def __init__(self, index: _Optional[int] = ..., reason: _Optional[str] = ..., mentions: _Optional[_Union[Mentions, _Mapping]] = ...) -> None: ...
 
 class Flush(_message.Message):
     __slots__ = ("finish",)

@@ -1,0 +1,28 @@
+package codec
+
+import (
+	"github.com/millrace/millrace/connectors/configdef"
+	connectorv1 "github.com/millrace/millrace/proto/connector/v1"
+)
+
+// MentionsMessage returns the message of mentions, or nil if they name no key.
+func MentionsMessage(m configdef.Mentions) *connectorv1.Mentions {
+	text, spans := m.Map(valid).Split()
+	if len(spans) == 0 {
+		return nil
+	}
+	out := &connectorv1.Mentions{Text: text}
+	for _, s := range spans {
+		out.Keys = append(out.Keys, &connectorv1.Span{Start: int32(s.Start), End: int32(s.End)})
+	}
+	return out
+}
+
+// MentionsOf is the inverse of MentionsMessage. An older release sends nil.
+func MentionsOf(m *connectorv1.Mentions) configdef.Mentions {
+	var spans []configdef.Span
+	for _, s := range m.GetKeys() {
+		spans = append(spans, configdef.Span{Start: int(s.GetStart()), End: int(s.GetEnd())})
+	}
+	return configdef.NewMentions(m.GetText(), spans)
+}
