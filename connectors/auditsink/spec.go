@@ -61,7 +61,7 @@ var spec = configdef.New(
 	}
 	db, err := openTable(url, "", "", "t")
 	if err != nil {
-		return []configdef.Problem{configdef.Invalid(URL, "[hidden]", err.Error())}
+		return []configdef.Problem{configdef.InvalidBecause(URL, "[hidden]", err)}
 	}
 	db.close()
 	return nil
@@ -92,5 +92,5 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	if err == nil {
 		return nil
 	}
-	return []configdef.Problem{configdef.Invalid(URL, "[hidden]", err.Error())}
+	return []configdef.Problem{configdef.InvalidBecause(URL, "[hidden]", err)}
 }

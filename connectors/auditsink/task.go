@@ -85,13 +85,13 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	if v.String(Path) != "" {
 		path, err := filepath.Abs(v.String(Path))
 		if err != nil {
-			return fmt.Errorf("%s: %w", Path, err)
+			return configdef.Errorf("%s: %w", configdef.Ref(Path), err)
 		}
 		t.store = &files{path: path, rotate: v.Int(RotateBytes), secret: t.secret, open: map[connectors.TopicPartition]*file{}}
 	} else {
 		db, err := openTable(v.String(URL), v.String(User), v.String(Password), v.String(Table))
 		if err != nil {
-			return fmt.Errorf("%s: %w", URL, err)
+			return configdef.Errorf("%s: %w", configdef.Ref(URL), err)
 		}
 		db.secret = t.secret
 		t.store = db

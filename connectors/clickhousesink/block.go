@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -86,7 +87,8 @@ func (b *buffer) none() {
 // zeros are the longest default but for FixedString's, whose length grows them.
 var zeros = make([]byte, 1<<16)
 
-var errNull = errors.New("the value is null, but the column is not Nullable: make it Nullable, or set null.as.default=true")
+var errNull = configdef.Errorf("the value is null, but the column is not Nullable: make it Nullable, or set "+
+	"%s=true", configdef.Ref("null.as.default"))
 
 // add appends a value of the source's column.
 func (b *buffer) add(from *record.Column, d record.Datum) error {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -46,7 +47,8 @@ func (cat *tableCatalog) target(ctx context.Context, name string, src *record.Ta
 			return nil, nil
 		}
 		if !cat.cfg.policy.Create {
-			return nil, fmt.Errorf("table %s does not exist: create it, or set schema.evolution=evolve", name)
+			return nil, configdef.Errorf("table %s does not exist: create it, or set %s=evolve", name,
+				configdef.Ref("schema.evolution"))
 		}
 		if err := cat.follower.CheckAddition(name, ""); err != nil {
 			return nil, err
@@ -70,7 +72,9 @@ func (cat *tableCatalog) target(ctx context.Context, name string, src *record.Ta
 		return nil, err
 	}
 	if !cat.cfg.mode.insert && tgt.version < 0 {
-		return nil, fmt.Errorf("table %s lacks the version column %s: make it a ReplacingMergeTree(%[2]s) with %[2]s UInt64, set %s to the name of its version column, or append all changes with %s=insert", name, cat.cfg.version, keyVersion, keyMode)
+		return nil, configdef.Errorf("table %s lacks the version column %s: make it a ReplacingMergeTree(%s) with %s "+
+			"UInt64, set %s to the name of its version column, or append all changes with %s=insert", name, cat.cfg.version,
+			cat.cfg.version, cat.cfg.version, configdef.Ref(keyVersion), configdef.Ref(keyMode))
 	}
 	cat.targets[name] = tgt
 	return tgt, nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -68,9 +69,11 @@ func (rc *rowCollector) take(ctx context.Context, r *record.Record, index int) e
 	case c.Op == record.OpTruncate:
 		return fmt.Errorf("table %s.%s was truncated at the source, but the clickhouse sink applies truncations only as table events: truncate %s yourself and skip the record", c.Table.Database, c.Table.Name, name)
 	case rc.cfg.mode.insert && c.Op == record.OpDelete:
-		return tables.Errorf(name, "the sink cannot append a delete to %s: set %s=false to ignore deletes, or %s=upsert", name, keyDeletes, keyMode)
+		return tables.Errorf(name, "the sink cannot append a delete to %s: set %s=false to ignore deletes, or %s=upsert",
+			name, configdef.Ref(keyDeletes), configdef.Ref(keyMode))
 	case !rc.cfg.mode.insert && len(key) == 0:
-		return tables.NoKey(name, c.Table, fmt.Errorf("table %s.%s has no primary key, which this mode needs to replace rows (%s=insert appends rows without a key)", c.Table.Database, c.Table.Name, keyMode))
+		return tables.NoKey(name, c.Table, configdef.Errorf("table %s.%s has no primary key, which this mode needs to "+
+			"replace rows (%s=insert appends rows without a key)", c.Table.Database, c.Table.Name, configdef.Ref(keyMode)))
 	}
 	tgt, err := rc.catalog.target(ctx, name, c.Table, !tombstone)
 	if tgt == nil || err != nil {
@@ -153,7 +156,9 @@ func (rc *rowCollector) remove(
 		return errors.New("the delete has no key")
 	}
 	if tgt.deleted < 0 {
-		return tables.Errorf(tgt.name, "table %s lacks the column %s that marks deletes: add it as UInt8, set %s to the name of an existing one, or set %s=false", tgt.name, rc.cfg.deleted, keyDeleted, keyDeletes)
+		return tables.Errorf(tgt.name, "table %s lacks the column %s that marks deletes: add it as UInt8, set %s to "+
+			"the name of an existing one, or set %s=false", tgt.name, rc.cfg.deleted, configdef.Ref(keyDeleted),
+			configdef.Ref(keyDeletes))
 	}
 	if one.shape == nil {
 		one.shape, err = rc.matcher.place(tgt, c.Table, key)

@@ -40,8 +40,8 @@ func (cfg *taskConfig) keepsCurrent() bool { return cfg.mode.analytics && !cfg.m
 func (cfg *taskConfig) checkNames(src *record.Table) error {
 	for i := range src.Columns {
 		if name := src.Columns[i].Name; name == cfg.version || name == cfg.deleted {
-			return fmt.Errorf("the source also has a column %s: give the sink's own column another name (%s, %s)",
-				name, keyVersion, keyDeleted)
+			return configdef.Errorf("the source also has a column %s: give the sink's own column another name (%s, %s)",
+				name, configdef.Ref(keyVersion), configdef.Ref(keyDeleted))
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -66,8 +67,8 @@ func (cm *columnMatcher) locate(tgt *target, src *record.Table, key []int) (*sha
 		to := slices.Index(s.at, at)
 		switch {
 		case to < 0:
-			return nil, unsuitable(fmt.Errorf("table %s lacks column %q of the source's primary key: add the column, or "+
-				"write to another table (%s)", tgt.name, src.Columns[at].Name, keyTableFormat))
+			return nil, unsuitable(configdef.Errorf("table %s lacks column %q of the source's primary key: add the "+
+				"column, or write to another table (%s)", tgt.name, src.Columns[at].Name, configdef.Ref(keyTableFormat)))
 		case tgt.sorted && !tgt.columns[to].sorting:
 			return nil, unsuitable(fmt.Errorf("table %s does not have %q in ORDER BY, but the column is in the source's "+
 				"primary key: different rows would replace each other. Create the table with that column in ORDER BY",

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -76,7 +77,8 @@ func (rr *rowReader) storedRows(
 	}
 	shape, err := rr.matcher.locate(tgt, src, nil)
 	if err != nil || !tgt.sorted {
-		return nil, nil, tables.Errorf(tgt.name, "table %s needs ORDER BY for %s", tgt.name, tables.TableShape)
+		return nil, nil, tables.Errorf(tgt.name, "table %s needs ORDER BY for %s", tgt.name,
+			configdef.Ref(tables.TableShape))
 	}
 	rows, versions = map[string]row{}, map[string]uint64{}
 	for todo, n := slices.Collect(maps.Values(tuples)), together; len(todo) > 0; {

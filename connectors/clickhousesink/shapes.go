@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -62,7 +63,8 @@ func (bw *batchWriter) writeShaped(ctx context.Context, tgt *target, rows []row)
 	shape, keys := bw.cfg.following.Shape, make([]string, len(rows))
 	for _, c := range shape.Table(&record.Table{}).Columns {
 		if at := tgt.find(c.Name); at < 0 || tgt.columns[at].generated {
-			return nil, tables.Errorf(tgt.name, "table %s lacks column %s: set schema.evolution=evolve", tgt.name, c.Name)
+			return nil, tables.Errorf(tgt.name, "table %s lacks column %s: set %s=evolve", tgt.name, c.Name,
+				configdef.Ref("schema.evolution"))
 		}
 	}
 	bw.trying = true // a record that fails must not end a version

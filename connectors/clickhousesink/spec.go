@@ -138,10 +138,8 @@ var spec = configdef.New(append([]configdef.Key{
 	{Name: keyZeroDates, Type: configdef.String, Default: "fail", OneOf: []string{"fail", "null"}, Importance: configdef.Medium, Group: "Schema", Doc: "How the sink writes dates that ClickHouse does not support: MySQL's 0000-00-00 and dates with month or day zero. fail: an error of the record. null: NULL, if the column is Nullable."},
 }, ignored()...)...).Declare(tables.RowEffects, rowEffects).Cross(func(v configdef.Values) []configdef.Problem {
 	if (v.String(webclient.SSLCert) == "") != (v.String(webclient.SSLKey) == "") {
-		return []configdef.Problem{{
-			Key: webclient.SSLKey, Value: v.String(webclient.SSLKey),
-			Message: "https.ssl.cert and https.ssl.key must be set together.",
-		}}
+		return []configdef.Problem{configdef.Problem{Key: webclient.SSLKey, Value: v.String(webclient.SSLKey)}.
+			WithMessage("%s and %s must be set together.", configdef.Ref("https.ssl.cert"), configdef.Ref("https.ssl.key"))}
 	}
 	return nil
 })

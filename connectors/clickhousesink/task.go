@@ -60,8 +60,8 @@ func (t *task) open(ctx context.Context, tc connectors.TaskContext, v configdef.
 		return err
 	}
 	if t.cfg.choices.Arranges() && (version < tokens || t.cfg.mode.insert) {
-		return connectors.WithCode(errors.New("an order or partitions in the config need ClickHouse 22.2 or later, and "+
-			keyMode+"=upsert"), connectors.CodeInvalidConfig, "")
+		return connectors.WithCode(configdef.Errorf("an order or partitions in the config need ClickHouse 22.2 or "+
+			"later, and %s=upsert", configdef.Ref(keyMode)), connectors.CodeInvalidConfig, "")
 	}
 	if t.views.loadViews(ctx); !t.cfg.mode.insert {
 		return nil

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -146,7 +147,8 @@ func (b *buffer) addDecimal(from *record.Column, d record.Datum) error {
 }
 
 // errZeroDate is what becomes of MySQL's zero dates.
-var errZeroDate = errors.New("ClickHouse does not support dates whose year, month or day is zero: set zero.dates=null, or make the column String")
+var errZeroDate = configdef.Errorf("ClickHouse does not support dates whose year, month or day is zero: set "+
+	"%s=null, or make the column String", configdef.Ref("zero.dates"))
 
 // micros reads a time as µs since the Unix epoch.
 func micros(from *record.Column, d record.Datum) (int64, error) {

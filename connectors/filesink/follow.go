@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -142,7 +141,8 @@ func (*task) PlanTargets(
 				Loss: cmp.Or(dates[topic].Loss(c, s.zeroNull), s.queryLoss(src, i)),
 			})
 			if slices.ContainsFunc(s.extras, func(e column) bool { return e.Name == c.Name }) {
-				err = errors.New("column " + c.Name + " has the name of a column that the sink adds: change " + AddPrefix)
+				err = configdef.Errorf("column %s has the name of a column that the sink adds: change %s", c.Name,
+					configdef.Ref(AddPrefix))
 			}
 		}
 		return err

@@ -12,6 +12,7 @@ import (
 	_ "time/tzdata" // for timezone: the image has no file system that knows some
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -156,7 +157,8 @@ func (l *layout) dir(it *item, row record.Row) (string, error) {
 	}
 	for segment := range strings.SplitSeq(dir, "/") {
 		if len(segment) > l.segment || len(dir) > l.path {
-			return "", fmt.Errorf("%s gives a path of %d bytes (%.60s…), which is too long: use a shorter field, or cut it in a transform", Layout, len(dir), segment)
+			return "", configdef.Errorf("%s gives a path of %d bytes (%.60s…), which is too long: use a shorter field, "+
+				"or cut it in a transform", configdef.Ref(Layout), len(dir), segment)
 		}
 	}
 	return dir, nil
@@ -198,7 +200,8 @@ func (l *layout) timeOf(c column, d record.Datum) (time.Time, error) {
 		}
 		fallthrough
 	default:
-		return time.Time{}, fmt.Errorf("%s: column %s is %s, which is not a time", TimeField, c.Name, c.Type.Kind)
+		return time.Time{}, configdef.Errorf("%s: column %s is %s, which is not a time", configdef.Ref(TimeField), c.Name,
+			c.Type.Kind)
 	}
 }
 
@@ -207,9 +210,10 @@ func (l *layout) parseTime(c column, text []byte) (time.Time, error) {
 	t, err := record.ParseTime(text)
 	switch {
 	case err != nil:
-		return time.Time{}, fmt.Errorf("%s: column %s: %w", TimeField, c.Name, err)
+		return time.Time{}, configdef.Errorf("%s: column %s: %w", configdef.Ref(TimeField), c.Name, err)
 	case t.End != 0:
-		return time.Time{}, fmt.Errorf("%s: column %s is %s, which has no directory", TimeField, c.Name, text)
+		return time.Time{}, configdef.Errorf("%s: column %s is %s, which has no directory", configdef.Ref(TimeField),
+			c.Name, text)
 	case t.Zoned:
 		return time.Unix(t.Seconds, 0).In(l.zone), nil
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -180,7 +181,8 @@ func (p *part) begin(ctx context.Context, tp connectors.TopicPartition) error {
 func (p *part) resume(ctx context.Context, o opened, on bool) error {
 	d, ok := p.t.store.(*disk)
 	if !ok {
-		return errors.New("the sink's state file was written for a directory, but file.path is a bucket")
+		return configdef.Errorf("the sink's state file was written for a directory, but %s is a bucket",
+			configdef.Ref("file.path"))
 	}
 	draft, err := d.resume(o.Name, o.Size)
 	if err != nil || draft == nil {

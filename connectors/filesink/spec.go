@@ -243,7 +243,7 @@ func settingsOf(v configdef.Values) (settings, error) {
 	s.columns, s.extras = s.format != formatJSON, extrasOf(s.added, v.String(AddPrefix))
 	var err error
 	if s.layout, err = parseLayout(v.String(Layout)); err != nil {
-		return s, fmt.Errorf("%s: %w", Layout, err)
+		return s, configdef.Errorf("%s: %w", configdef.Ref(Layout), err)
 	}
 	if s.layout.zone, err = time.LoadLocation(v.String(TimeZone)); err != nil {
 		return s, fmt.Errorf("%s: %w", TimeZone, err)

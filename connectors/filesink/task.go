@@ -83,7 +83,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	t.following, t.owners = tables.FollowingOf(tc.Config), tables.NewOwners(tc, Layout, t.layout.text)
 	if !strings.HasPrefix(t.shown, bucket.Scheme) {
 		if err := os.MkdirAll(t.shown, 0o755); err != nil {
-			return fmt.Errorf("%s: %w", Path, err)
+			return configdef.Errorf("%s: %w", configdef.Ref(Path), err)
 		}
 		t.appends = t.format == formatJSON && t.packed == ""
 		d := &disk{root: t.shown, state: hiddenState}
@@ -228,7 +228,8 @@ func (t *task) look(it *item) (bool, error) {
 			return false, nil
 		}
 		if t.rows {
-			return false, fmt.Errorf("the value is a %T, but this file format needs a row with columns: set value.converter to the converter that wrote the topic", it.r.Value)
+			return false, configdef.Errorf("the value is a %T, but this file format needs a row with columns: set %s to "+
+				"the converter that wrote the topic", it.r.Value, configdef.Ref("value.converter"))
 		}
 		return true, nil
 	}
@@ -408,7 +409,8 @@ func (t *task) fill(it *item) (record.Row, error) {
 			continue // it has only been null so far
 		}
 		if slices.ContainsFunc(t.extras, func(e column) bool { return e.Name == col.Name }) {
-			return nil, fmt.Errorf("column %s has the same name as a column that the sink adds (%s): set %s to another prefix", col.Name, AddFields, AddPrefix)
+			return nil, configdef.Errorf("column %s has the same name as a column that the sink adds (%s): set %s to "+
+				"another prefix", col.Name, configdef.Ref(AddFields), configdef.Ref(AddPrefix))
 		}
 		v, err := fit(col, s.columns[at].Type, d)
 		if errors.Is(err, errRange) && t.zeroNull && (s.columns[at].Type.Kind == kindDate || s.columns[at].Type.Kind == kindTimestamp || s.columns[at].Type.Kind == kindDateTime) {

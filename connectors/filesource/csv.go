@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -17,7 +18,8 @@ var (
 	errOpen   = errors.New("the row is incomplete")
 	errQuote  = errors.New("a quoted value has no closing quote")
 	errBehind = errors.New("the row has text after a closing quote")
-	errEscape = fmt.Errorf(`the row has text after a closing quote: if \" stands for a quote, set %s=\`, Escape)
+	errEscape = configdef.Errorf("the row has text after a closing quote: if \\\" stands for a quote, set %s=\\",
+		configdef.Ref(Escape))
 )
 
 // dialect is how rows are written. Quotes are those of RFC 4180, and one within a value without quotes stands for
@@ -254,8 +256,8 @@ func (c *csvRows) of(at string, line []byte, values []any) (any, error) {
 	for i, v := range values {
 		text, _ := v.(string)
 		if v != nil && i >= columns {
-			return nil, fmt.Errorf("the row has %d values, but the file has only %d columns: "+
-				"value %d has no column (%s can name all columns)", len(values), columns, i+1, Columns)
+			return nil, configdef.Errorf("the row has %d values, but the file has only %d columns: value %d has no column "+
+				"(%s can name all columns)", len(values), columns, i+1, configdef.Ref(Columns))
 		}
 		empty = empty && (v == nil || columns > 1 && len(values) == 1 && strings.TrimSpace(text) == "")
 		if c.comma && text != "" {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 const blanks = " \t\r\n"
@@ -62,7 +64,7 @@ func (d *document) next() (any, error) {
 		}
 		n = valueEnd(b)
 		if n == 0 && len(b) > d.max {
-			return nil, fmt.Errorf("%s: a value is longer than %s=%d", d.where(), MaxRecord, d.max)
+			return nil, configdef.Errorf("%s: a value is longer than %s=%d", d.where(), configdef.Ref(MaxRecord), d.max)
 		}
 		if n == 0 {
 			err := d.more()

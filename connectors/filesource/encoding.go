@@ -11,6 +11,8 @@ import (
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/ianaindex"
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // The encodings that recognise finds by itself.
@@ -130,15 +132,16 @@ func (d decoder) row(text []byte) ([]byte, error) {
 			at += n
 		}
 		// The errors quote no text, because a step may mask it.
-		return nil, fmt.Errorf("byte 0x%X at position %d is not valid UTF-8: set %s to the file's encoding, such as "+
-			"windows-1252 or gb18030, or save the whole file as UTF-8", text[at], at+1, Encoding)
+		return nil, configdef.Errorf("byte 0x%X at position %d is not valid UTF-8: set %s to the file's encoding, such "+
+			"as windows-1252 or gb18030, or save the whole file as UTF-8", text[at], at+1, configdef.Ref(Encoding))
 	}
 	out, err := d.page.Bytes(text)
 	if err != nil {
 		return nil, err
 	}
 	if at := bytes.IndexRune(out, utf8.RuneError); at >= 0 {
-		return nil, fmt.Errorf("character %d is not valid in %s=%s", utf8.RuneCount(out[:at])+1, Encoding, d.name)
+		return nil, configdef.Errorf("character %d is not valid in %s=%s", utf8.RuneCount(out[:at])+1,
+			configdef.Ref(Encoding), d.name)
 	}
 	return out, nil
 }

@@ -2,10 +2,11 @@ package filesource
 
 import (
 	"bytes"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // sampled is a row near the beginning of a file.
@@ -70,8 +71,8 @@ func separatorOf(b []byte, ended bool, d dialect) (byte, error) {
 		case other > 2*first:
 			return second, nil
 		case first <= 2*other:
-			return 0, fmt.Errorf("the separator may be %q or %q: both occur equally often in all rows; set %s",
-				best, second, Separator)
+			return 0, configdef.Errorf("the separator may be %q or %q: both occur equally often in all rows; set %s", best,
+				second, configdef.Ref(Separator))
 		}
 	}
 	return best, nil
@@ -134,9 +135,9 @@ func (j *job) headerOf(rows []sampled, above int64) (int, error) {
 		apart := strings.HasPrefix(rows[title].text(0), "#") || len(typed(rows, head)) > 0 ||
 			slices.ContainsFunc(rows[title:head], func(r sampled) bool { return r.filled == 0 })
 		if !apart || slices.ContainsFunc(rows[head].values, isMeasured) {
-			return 0, fmt.Errorf("line %d has one value, but line %d has %d. If the column names are in line %d, "+
-				"set %s=%d; if the file has no header, set %s",
-				at(title), at(head), rows[head].filled, at(head), SkipLines, at(head)-1, Columns)
+			return 0, configdef.Errorf("line %d has one value, but line %d has %d. If the column names are in line %d, "+
+				"set %s=%d; if the file has no header, set %s", at(title), at(head), rows[head].filled, at(head),
+				configdef.Ref(SkipLines), at(head)-1, configdef.Ref(Columns))
 		}
 	}
 	first := filled(rows, head+1)
@@ -145,14 +146,15 @@ func (j *job) headerOf(rows []sampled, above int64) (int, error) {
 	}
 	name := rows[head].text(0)
 	if isMeasured(name) && isMeasured(rows[first].text(0)) && slices.ContainsFunc(rows[head].values, notYear) {
-		return 0, fmt.Errorf("line %d begins with a number or date instead of a column name: if the file has no "+
-			"header, set %s; if this line is the header, set %s=%d", at(head), Columns, SkipLines, at(head)-1)
+		return 0, configdef.Errorf("line %d begins with a number or date instead of a column name: if the file has no "+
+			"header, set %s; if this line is the header, set %s=%d", at(head), configdef.Ref(Columns),
+			configdef.Ref(SkipLines), at(head)-1)
 	}
 	if columns := typed(rows, first); len(columns) > 1 {
 		i := columns[max(0, slices.IndexFunc(columns, func(i int) bool { return rows[first].text(i) != "" }))]
-		return 0, fmt.Errorf("cannot find the header: line %d has no number or date in column %d, unlike the lines "+
-			"below. If it is the header, set %s=%d; if it is a row, set %s=%d; if it holds units, delete it",
-			at(first), i+1, SkipLines, at(first)-1, SkipLines, at(head)-1)
+		return 0, configdef.Errorf("cannot find the header: line %d has no number or date in column %d, unlike the "+
+			"lines below. If it is the header, set %s=%d; if it is a row, set %s=%d; if it holds units, delete it",
+			at(first), i+1, configdef.Ref(SkipLines), at(first)-1, configdef.Ref(SkipLines), at(head)-1)
 	}
 	return head, nil
 }

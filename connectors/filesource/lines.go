@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -102,7 +103,8 @@ func (l *lines) tooLong(text []byte, size int64, at string) any {
 		text = text[:l.max]
 	}
 	l.cut = l.cut || int64(len(text)) < size
-	return unreadable(text, fmt.Errorf("%s: a row of %d bytes is longer than %s=%d", at, size, MaxRecord, l.max))
+	return unreadable(text, configdef.Errorf("%s: a row of %d bytes is longer than %s=%d", at, size,
+		configdef.Ref(MaxRecord), l.max))
 }
 
 // unreadable makes an error that of one record.

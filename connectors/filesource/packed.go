@@ -12,6 +12,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/ulikunitz/xz"
+
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // unpacked undoes a file's compression.
@@ -57,10 +59,15 @@ var binaryFiles = map[string]string{
 	"\x04\x22\x4d\x18":       "is compressed with LZ4" + repack,
 	"\xff\x06\x00\x00sNaPpY": "is compressed with Snappy" + repack,
 	"\x1f\x9d":               "is compressed with compress (.Z)" + repack,
-	"PK\x03\x04":             "is a ZIP archive or an Excel workbook: unpack it, or set " + Format + "=" + formatExcel,
 	"\xd0\xcf\x11\xe0":       "is an old or encrypted Office file: save it as .xlsx without a password, or as CSV",
-	"PAR1\x15":               "is a Parquet file: set " + Format + "=" + formatParquet,
-	"Obj\x01":                "is an Avro file: set " + Format + "=" + formatAvro,
+}
+
+// otherFormats is like binaryFiles, for the files that the source can read with another format.
+var otherFormats = map[string]configdef.Phrase{
+	"PK\x03\x04": configdef.Phrasef("is a ZIP archive or an Excel workbook: unpack it, or set %s",
+		configdef.Ref(Format+"="+formatExcel)),
+	"PAR1\x15": configdef.Phrasef("is a Parquet file: set %s", configdef.Ref(Format+"="+formatParquet)),
+	"Obj\x01":  configdef.Phrasef("is an Avro file: set %s", configdef.Ref(Format+"="+formatAvro)),
 }
 
 // checkText returns an error if the first bytes of a file show that it is not text.
@@ -68,6 +75,11 @@ func checkText(head []byte) error {
 	for magic, what := range binaryFiles {
 		if bytes.HasPrefix(head, []byte(magic)) {
 			return errors.New("the file " + what)
+		}
+	}
+	for magic, what := range otherFormats {
+		if bytes.HasPrefix(head, []byte(magic)) {
+			return configdef.Errorf("the file %s", what)
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/filesource/internal/xlsx"
 )
 
@@ -78,11 +79,13 @@ func chooseSheet(book *xlsx.Workbook, name string) (chosen xlsx.Sheet, _ error) 
 	}
 	switch {
 	case name != "":
-		return chosen, fmt.Errorf("the workbook has no sheet %q: set %s to one of %q", name, Sheet, all)
+		return chosen, configdef.Errorf("the workbook has no sheet %q: set %s to one of %q", name, configdef.Ref(Sheet),
+			all)
 	case len(filled) == 0:
 		return chosen, errNoRows
 	case len(filled) > 1:
-		return chosen, fmt.Errorf("the workbook has several sheets with values: set %s to one of %q", Sheet, filled)
+		return chosen, configdef.Errorf("the workbook has several sheets with values: set %s to one of %q",
+			configdef.Ref(Sheet), filled)
 	}
 	return chosen, nil
 }

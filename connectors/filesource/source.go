@@ -94,13 +94,13 @@ func (s *source) configure(ctx context.Context, tc connectors.SourceContext) err
 	s.locates = tc.Check != nil
 	s.letters = tc.Config["errors.deadletterqueue.topic.name"] != ""
 	if s.pattern, err = regexp.Compile("^(?:" + v.String(Pattern) + ")$"); err != nil {
-		return fmt.Errorf("%s: %w", Pattern, err)
+		return configdef.Errorf("%s: %w", configdef.Ref(Pattern), err)
 	}
 	if s.place, err = placeOf(v); err != nil {
 		return err
 	}
 	if err := s.place.look(ctx); err != nil {
-		return fmt.Errorf("%s: %w", Path, err)
+		return configdef.Errorf("%s: %w", configdef.Ref(Path), err)
 	}
 	return nil
 }
@@ -397,7 +397,7 @@ func (s *source) clean(ctx context.Context, files map[string]*known) error {
 				err = s.place.move(ctx, f, s.finished)
 			}
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("%s=%s: %w", Cleanup, s.cleanup, err)
+				return configdef.Errorf("%s=%s: %w", configdef.Ref(Cleanup), s.cleanup, err)
 			}
 		}
 		delete(files, name)
@@ -462,7 +462,8 @@ func (s *source) formatOf(name string) (string, error) {
 	case formatJSON, "json", "ndjson":
 		return formatJSON, nil
 	}
-	return "", fmt.Errorf("the file's name does not show its format: set %s, or exclude the file with %s", Format, Pattern)
+	return "", configdef.Errorf("the file's name does not show its format: set %s, or exclude the file with %s",
+		configdef.Ref(Format), configdef.Ref(Pattern))
 }
 
 // grows reports whether a file can be read while it is written.

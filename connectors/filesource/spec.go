@@ -110,18 +110,21 @@ func together(v configdef.Values) []configdef.Problem {
 	if !v.OK(Path) || !v.OK(Cleanup) || !v.OK(Finished) {
 		return out
 	}
-	to, bad := v.String(Finished), ""
+	to := v.String(Finished)
+	bad := configdef.Problem{Key: Finished, Value: to}
 	switch s3 := strings.HasPrefix(v.String(Path), bucket.Scheme); {
 	case v.String(Cleanup) != cleanMove:
 	case to == "":
-		bad = fmt.Sprintf("%s=%s needs %s.", Cleanup, cleanMove, Finished)
+		bad = bad.WithMessage("%s=%s needs %s.", Cleanup, cleanMove, configdef.Ref(Finished))
 	case s3 && strings.Contains(to, "://"):
-		bad = fmt.Sprintf("%s is a prefix in the bucket of %s: leave out s3:// and the bucket's name", Finished, Path)
+		bad = bad.WithMessage("%s is a prefix in the bucket of %s: leave out s3:// and the bucket's name",
+			configdef.Ref(Finished), configdef.Ref(Path))
 	case s3 && within(strings.Trim(to, "/")+"/", func() string { _, p := bucket.Split(v.String(Path)); return p }()), !s3 && within(filepath.Clean(to)+"/", filepath.Clean(v.String(Path))+"/"):
-		bad = fmt.Sprintf("%s must not be below %s: the source would read its files again.", Finished, Path)
+		bad = bad.WithMessage("%s must not be below %s: the source would read its files again.",
+			configdef.Ref(Finished), configdef.Ref(Path))
 	}
-	if bad != "" {
-		out = append(out, configdef.Problem{Key: Finished, Value: to, Message: bad})
+	if bad.Message != "" {
+		out = append(out, bad)
 	}
 	return out
 }

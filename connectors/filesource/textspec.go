@@ -2,7 +2,6 @@ package filesource
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/millrace/millrace/connectors/configdef"
@@ -107,7 +106,7 @@ func textConfigOf(v configdef.Values) (textConfig, error) {
 	}
 	var err error
 	if c.separator, err = separator(v.String(Separator)); err != nil {
-		err = fmt.Errorf("%s: %w", Separator, err)
+		err = configdef.Errorf("%s: %w", configdef.Ref(Separator), err)
 	}
 	return c, err
 }

@@ -54,7 +54,9 @@ func (s *sink) Put(_ context.Context, records []record.Record) error {
 	before := len(s.lines)
 	for i := range records {
 		if _, ok := records[i].Value.(*record.ChangeEvent); ok {
-			blames = append(blames, &connectors.RecordError{Index: i, Err: errors.New("the value is a change event, which this sink cannot write: set value.converter=string to write the message as text")})
+			blames = append(blames, &connectors.RecordError{Index: i, Err: configdef.Errorf(
+				"the value is a change event, which this sink cannot write: set %s=string to write the message as text",
+				configdef.Ref("value.converter"))})
 			continue
 		}
 		s.lines = append(record.AppendText(s.lines, records[i].Value), '\n')

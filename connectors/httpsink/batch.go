@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/webclient"
 	"github.com/millrace/millrace/internal/function/dispatch"
 )
@@ -97,7 +98,7 @@ func (b *batch) attempt(ctx context.Context, t *task) (o outcome) {
 	case passing:
 		o.err = connectors.Retriable(fmt.Errorf("%d attempts: %w", p.failures+1, err))
 	case answered:
-		o.err = fmt.Errorf("%w%s", err, wayOut(status.Status))
+		o.err = configdef.Errorf("%w%s", err, wayOut(status.Status))
 	default:
 		o.err = err
 	}

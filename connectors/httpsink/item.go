@@ -3,13 +3,13 @@ package httpsink
 import (
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
 	"unicode/utf8"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/function/dispatch"
 )
@@ -48,7 +48,8 @@ func (i *item) id() string {
 func (t *task) UseTraceparents(of func(*record.Record) string) { t.traceparentOf = of }
 
 // errRows is no record's fault.
-var errRows = errors.New("value.converter must not convert messages to rows: " + rowsText)
+var errRows = configdef.Errorf("%s must not convert messages to rows: %s", configdef.Ref("value.converter"),
+	rowsText)
 
 // newItem returns a record's item, which already has its result if it is not to be sent.
 func (t *task) newItem(r *record.Record) *item {
@@ -60,7 +61,7 @@ func (t *task) newItem(r *record.Record) *item {
 	case r.Value == nil && t.nulls == "ignore":
 		it.done, it.answer = true, connectors.Answer{Omitted: true, Text: NullValues + "=ignore"}
 	case r.Value == nil && t.nulls == "fail":
-		it.blame = fmt.Errorf("the record has no value (%s=fail)", NullValues)
+		it.blame = configdef.Errorf("the record has no value (%s=fail)", configdef.Ref(NullValues))
 	default:
 		it.blame = t.encode(r, it)
 	}
@@ -96,7 +97,8 @@ func jsonOf(v any) (json.RawMessage, error) {
 		return json.RawMessage("null"), nil
 	case []byte:
 		if !json.Valid(x) {
-			return nil, errors.New("the value is not JSON; set value.converter=string to send it as text")
+			return nil, configdef.Errorf("the value is not JSON; set %s=string to send it as text",
+				configdef.Ref("value.converter"))
 		}
 		return x, nil
 	case *record.ChangeEvent, *record.KeyRow:

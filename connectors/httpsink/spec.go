@@ -127,7 +127,8 @@ func headerName(text string) error {
 
 func together(v configdef.Values) []configdef.Problem {
 	if v.String(Secret) != "" && v.String(SignatureName) == "" {
-		return []configdef.Problem{{Key: SignatureName, Message: "signature.secret needs signature.header."}}
+		return []configdef.Problem{configdef.Problem{Key: SignatureName}.WithMessage("%s needs %s.",
+			configdef.Ref("signature.secret"), configdef.Ref("signature.header"))}
 	}
 	return nil
 }

@@ -101,20 +101,21 @@ func (t *task) moved() {
 	}
 }
 
-func wayOut(status int) string {
+func wayOut(status int) configdef.Phrase {
 	switch status {
 	case 401:
-		return " (check " + webclient.AuthType + " and the related keys)"
+		return configdef.Phrasef(" (check %s and the related keys)", configdef.Ref(webclient.AuthType))
 	case 403:
-		return " (the login is valid but lacks permission)"
+		return configdef.Phrasef(" (the login is valid but lacks permission)")
 	case 404, 410:
-		return " (check the path in " + webclient.URL + ")"
+		return configdef.Phrasef(" (check the path in %s)", configdef.Ref(webclient.URL))
 	case 405:
-		return " (check " + Method + ")"
+		return configdef.Phrasef(" (check %s)", configdef.Ref(Method))
 	case 407:
-		return " (check " + webclient.ProxyUser + " and " + webclient.ProxyPassword + ")"
+		return configdef.Phrasef(" (check %s and %s)", configdef.Ref(webclient.ProxyUser),
+			configdef.Ref(webclient.ProxyPassword))
 	}
-	return ""
+	return configdef.Phrase{}
 }
 
 // warnEvery bounds how often the log has that a request is sent again; status always shows it.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/webclient"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/versioned"
@@ -76,7 +77,8 @@ func (a *allPages) Read(ctx context.Context, part versioned.Part, emit func([]re
 	for more := true; more; {
 		page := mark([]byte(p.At))
 		if visited[page] {
-			return fmt.Errorf("%s: page %d leads back to an earlier page; check %s", part.Name, len(visited), NextCursor)
+			return configdef.Errorf("%s: page %d leads back to an earlier page; check %s", part.Name, len(visited),
+				configdef.Ref(NextCursor))
 		}
 		visited[page] = true
 		var err error

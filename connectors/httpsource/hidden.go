@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/webclient"
 )
 
@@ -113,15 +114,15 @@ func (s *source) findItemsOfTime(ctx context.Context, p *position) (bool, error)
 		return false, err
 	}
 	endpoint := webclient.Endpoint(s.url)
-	fix := fmt.Sprintf("set %s above %d, and %s to the API's name for it. If the API has no larger pages, use another %s",
-		Size, count, SizeParameter, Mode)
+	fix := configdef.Phrasef("set %s above %d, and %s to the API's name for it. If the API has no larger pages, "+
+		"use another %s", configdef.Ref(Size), count, configdef.Ref(SizeParameter), Mode)
 	if isCut || s.sizeParameter == "" && s.size > 0 && count >= s.size {
-		return false, fmt.Errorf("%s: the source cannot get past the time %s, because its %d items fill a page: %s",
+		return false, configdef.Errorf("%s: the source cannot get past the time %s, because its %d items fill a page: %s",
 			endpoint, p.At, count, fix)
 	}
 	if count == s.givenSize || s.givenSize == 0 && isUsualLimit(count) {
 		s.setFindings(cutCheck, connectors.Finding{
-			Code: connectors.CodeLogIncomplete, Fix: fix,
+			Code: connectors.CodeLogIncomplete, Fix: fix.Text, Mentions: fix.Mentions,
 			Message: fmt.Sprintf("%s returns exactly %d items of the time %s. If that is its limit, further items of "+
 				"that time are missing.", endpoint, count, p.At),
 		})

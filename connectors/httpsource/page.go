@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/webclient"
 )
 
@@ -173,17 +174,13 @@ func (s *source) following(p *position, items []json.RawMessage, resp *webclient
 			return "", nil
 		}
 		if err != nil {
-			return "", fmt.Errorf("%s: %w", NextCursor, err)
+			return "", configdef.Errorf("%s: %w", configdef.Ref(NextCursor), err)
 		}
 		text, _ := webclient.Text(v)
 		if strings.HasPrefix(text, "http://") ||
 			strings.HasPrefix(text, "https://") { // as a parameter the API would not know it, and give its first page again
-			return "", fmt.Errorf(
-				"%s: the value at this pointer is the URL of the next page, not a cursor: set %s=%s",
-				NextCursor,
-				Mode,
-				modeLink,
-			)
+			return "", configdef.Errorf("%s: the value at this pointer is the URL of the next page, not a cursor: set %s=%s",
+				configdef.Ref(NextCursor), Mode, modeLink)
 		}
 		return text, nil
 	case modePage:
@@ -199,7 +196,7 @@ func (s *source) following(p *position, items []json.RawMessage, resp *webclient
 		if v, err := webclient.Point(resp.Body, s.cursorAt); err == nil {
 			link, _ = webclient.Text(v)
 		} else if !errors.Is(err, webclient.ErrNothing) {
-			return "", fmt.Errorf("%s: %w", NextCursor, err)
+			return "", configdef.Errorf("%s: %w", configdef.Ref(NextCursor), err)
 		}
 	}
 	if link == "" {
@@ -259,16 +256,17 @@ func (s *source) since(p, same *position, items []json.RawMessage) (fresh []json
 	for i, item := range items {
 		text := s.timeOf(item)
 		if text == "" {
-			return nil, nil, false, fmt.Errorf("item %d of the response has no value at %s (%s), so the source cannot store its position", i, s.recordCursor, RecordCursor)
+			return nil, nil, false, configdef.Errorf("item %d of the response has no value at %s (%s), so the source "+
+				"cannot store its position", i, s.recordCursor, configdef.Ref(RecordCursor))
 		}
 		all[i] = timed{text, item}
 	}
 	full := s.size > 0 && len(items) >= s.size
 	looksFull := s.givenSize == 0 && isUsualLimit(len(items)) && s.limit.mayBeFull(len(items))
 	if (full || looksFull) && compare(all[0].at, all[len(all)-1].at) > 0 {
-		return nil, nil, false, fmt.Errorf("the API sorts items newest first, and its %d items seem to fill a page, so the "+
-			"source would miss older items: make the API sort by %s in ascending order, or set %s above all of its items",
-			len(items), s.recordCursor, Size)
+		return nil, nil, false, configdef.Errorf("the API sorts items newest first, and its %d items seem to fill a "+
+			"page, so the source would miss older items: make the API sort by %s in ascending order, or set %s above all "+
+			"of its items", len(items), s.recordCursor, configdef.Ref(Size))
 	}
 	slices.SortStableFunc(all, func(a, b timed) int { return compare(a.at, b.at) })
 	next = &position{Mode: s.mode, At: p.At, Marks: slices.Clone(p.Marks), ETag: same.ETag, Modified: same.Modified}
@@ -290,7 +288,8 @@ func (s *source) since(p, same *position, items []json.RawMessage) (fresh []json
 		}
 	}
 	if len(next.Marks) > marksMax {
-		return nil, nil, false, fmt.Errorf("more than %d items have the time %s, so the source cannot continue there: %s is not precise enough", marksMax, next.At, RecordCursor)
+		return nil, nil, false, configdef.Errorf("more than %d items have the time %s, so the source cannot continue "+
+			"there: %s is not precise enough", marksMax, next.At, configdef.Ref(RecordCursor))
 	}
 	if next.At != p.At || full { // they were another request's, or there is more than the answer had room for
 		next.ETag, next.Modified = "", ""

@@ -298,7 +298,8 @@ func (s *source) batch(items []json.RawMessage, next *position) (*connectors.Bat
 		key, err := webclient.Point(item, s.recordKey)
 		switch {
 		case errors.Is(err, webclient.ErrNothing):
-			return nil, fmt.Errorf("item %d of the response has no value at %s (%s)", i, s.recordKey, RecordKey)
+			return nil, configdef.Errorf("item %d of the response has no value at %s (%s)", i, s.recordKey,
+				configdef.Ref(RecordKey))
 		case err != nil:
 			return nil, err
 		}

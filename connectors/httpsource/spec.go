@@ -136,7 +136,8 @@ func together(v configdef.Values) []configdef.Problem {
 	mode := v.String(Mode)
 	need := func(key string, missing bool) {
 		if v.OK(key) && missing {
-			out = append(out, configdef.Problem{Key: key, Value: v.Given()[key], Message: fmt.Sprintf("%s=%s needs %s.", Mode, mode, key)})
+			out = append(out, configdef.Problem{Key: key, Value: v.Given()[key]}.
+				WithMessage("%s=%s needs %s.", Mode, mode, configdef.Ref(key)))
 		}
 	}
 	switch mode {

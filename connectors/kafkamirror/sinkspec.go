@@ -2,7 +2,6 @@ package kafkamirror
 
 import (
 	"context"
-	"errors"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
@@ -81,7 +80,8 @@ func targetCluster(ctx context.Context, v configdef.Values) (kafka.Config, error
 		if home, ok := kafka.Home(ctx); ok {
 			return home, nil
 		}
-		return kafka.Config{}, errors.New("the cluster's own Kafka is not known here: set " + sinkBrokers)
+		return kafka.Config{}, configdef.Errorf("the cluster's own Kafka is not known here: set %s",
+			configdef.Ref(sinkBrokers))
 	}
 	given := map[string]string{}
 	for name, value := range v.Given() {
@@ -107,5 +107,5 @@ func validateSink(ctx context.Context, config map[string]string) []configdef.Pro
 			return nil
 		}
 	}
-	return []configdef.Problem{configdef.Invalid(sinkBrokers, v.Given()[sinkBrokers], err.Error())}
+	return []configdef.Problem{configdef.InvalidBecause(sinkBrokers, v.Given()[sinkBrokers], err)}
 }

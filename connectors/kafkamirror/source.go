@@ -105,7 +105,8 @@ func (s *source) checkLoop(ctx context.Context) error {
 	to, err := s.tc.Cluster.ID(ctx)
 	s.same = err == nil && from == to && from != ""
 	if s.same && simple(s.v.String(Policy)) == simple(identityPolicy) {
-		return fmt.Errorf("%s points to this same cluster; with %s, the source would copy each record into its own topic without end", Brokers, simple(identityPolicy))
+		return configdef.Errorf("%s points to this same cluster; with %s, the source would copy each record into its "+
+			"own topic without end", configdef.Ref(Brokers), simple(identityPolicy))
 	}
 	return err
 }
@@ -296,7 +297,8 @@ func (s *source) resume(tp kafka.TopicPartition, next, lowest, end int64) (int64
 		return next, nil
 	}
 	if s.v.String(queue.Gap) == queue.GapFail {
-		return 0, fmt.Errorf("%s; with %s=%s the source continues with the existing records", what, queue.Gap, queue.GapContinue)
+		return 0, configdef.Errorf("%s; with %s=%s the source continues with the existing records", what,
+			configdef.Ref(queue.Gap), queue.GapContinue)
 	}
 	s.log.Warn("records are missing in the source cluster; the connector continues", "topic", tp.Topic, "partition", tp.Partition, "err", what)
 	return lowest, nil

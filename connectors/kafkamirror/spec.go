@@ -159,7 +159,9 @@ func ownTopics(config map[string]string) map[string]bool {
 func checkOwn(v configdef.Values, own map[string]bool) error {
 	for _, topic := range v.List(Topics) {
 		if name := copyOf(v, topic); own[name] {
-			return &queue.KeyError{Key: Topics, Err: fmt.Errorf("the source would copy %s into this cluster's own topic %s: exclude the topic, or set %s=%s", topic, name, Policy, simple(defaultPolicy))}
+			return &queue.KeyError{Key: Topics, Err: configdef.Errorf(
+				"the source would copy %s into this cluster's own topic %s: exclude the topic, or set %s", topic, name,
+				configdef.Ref(Policy+"="+simple(defaultPolicy)))}
 		}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -111,8 +112,9 @@ func (s *settings) checkImages(c *change) error {
 	}
 	if s.full == fullRequired && c.op == record.OpUpdate && c.full == nil ||
 		s.before == fullRequired && (c.op == record.OpUpdate || c.op == record.OpDelete) && c.before == nil {
-		return fmt.Errorf("the server has no stored image of a document of %s: run collMod with "+
-			"changeStreamPreAndPostImages: {enabled: true}, or set %s and %s to whenAvailable", c.coll, keyFull, keyBefore)
+		return configdef.Errorf("the server has no stored image of a document of %s: run collMod with "+
+			"changeStreamPreAndPostImages: {enabled: true}, or set %s and %s to whenAvailable", c.coll,
+			configdef.Ref(keyFull), configdef.Ref(keyBefore))
 	}
 	return nil
 }

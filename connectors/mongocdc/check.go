@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/network/idle"
 )
 
@@ -40,8 +41,7 @@ func (s *settings) checkExcept(
 			Table: id.String(),
 			Message: id.String() + " is a time series collection. " +
 				"MongoDB reports no changes of it, so Millrace leaves it out",
-			Fix: "add it to collection.exclude.list, or write its data to an ordinary collection",
-		})
+		}.WithFix("add it to %s, or write its data to an ordinary collection", configdef.Ref("collection.exclude.list")))
 	}
 	if len(colls) == 0 && !s.stream { // a pipeline can start before its application
 		out = append(out, connectors.Finding{
@@ -91,10 +91,9 @@ func (s *stream) watch(ctx context.Context) error {
 			s.setFindings("capture", found...)
 		case ctx.Err() == nil && !connectors.IsRetriable(err):
 			s.setFindings("capture", connectors.Finding{
-				Code:    connectors.CodeCheckFailed,
-				Message: "Millrace cannot check whether it sees all documents: " + err.Error(),
-				Fix:     "remove the cause; Millrace keeps trying",
-			})
+				Code: connectors.CodeCheckFailed,
+				Fix:  "remove the cause; Millrace keeps trying",
+			}.WithMessage("Millrace cannot check whether it sees all documents: %v", err))
 		}
 		// With very many collections, the checks use at most a tenth of the time.
 		pause(ctx, max(time.Second, min(9*time.Since(began), 10*checkEvery)))

@@ -16,6 +16,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/mongoclient"
 )
@@ -37,7 +38,7 @@ func (s *clientSettings) connect() (*mongo.Client, error) {
 		o.SetTLSConfig(&tls.Config{MinVersion: tls.VersionTLS12})
 	}
 	if err := o.Validate(); err != nil {
-		return nil, fmt.Errorf("%s: %w", keyURI, err)
+		return nil, configdef.Errorf("%s: %w", configdef.Ref(keyURI), err)
 	}
 	return mongo.Connect(o)
 }
@@ -109,17 +110,20 @@ type lostError struct {
 	restored bool
 }
 
-func (e *lostError) Error() string        { return e.describe() + cdc.LeftoversByHand.Connector }
-func (e *lostError) PipelineText() string { return e.describe() + cdc.LeftoversByHand.Pipeline }
+func (e *lostError) Error() string        { return e.describe().Text + cdc.LeftoversByHand.Connector }
+func (e *lostError) PipelineText() string { return e.describe().Text + cdc.LeftoversByHand.Pipeline }
 
-func (e *lostError) describe() string {
+func (e *lostError) Mentions() configdef.Mentions { return e.describe().Mentions }
+
+func (e *lostError) describe() configdef.Phrase {
+	mode := configdef.Ref("snapshot.mode")
 	if e.restored {
-		return fmt.Sprintf("the server lacks changes that Millrace has delivered, as after a restore from a backup: "+
-			"%v. Set snapshot.mode=when_needed to read all documents again", e.err)
+		return configdef.Phrasef("the server lacks changes that Millrace has delivered, as after a restore from a "+
+			"backup: %v. Set %s=when_needed to read all documents again", e.err, mode)
 	}
-	return fmt.Sprintf("the server's oplog no longer reaches back to the stored offset: %v. Set "+
-		"snapshot.mode=when_needed to read all documents again. To prevent this, make the oplog larger "+
-		"(replSetResizeOplog) or keep it longer (minRetentionHours)", e.err)
+	return configdef.Phrasef("the server's oplog no longer reaches back to the stored offset: %v. Set "+
+		"%s=when_needed to read all documents again. To prevent this, make the oplog larger "+
+		"(replSetResizeOplog) or keep it longer (minRetentionHours)", e.err, mode)
 }
 
 func (e *lostError) Unwrap() error {
@@ -136,13 +140,18 @@ func explain(err error) error {
 	case err == nil, errors.Is(err, context.Canceled):
 		return err
 	case mongoclient.Refused(err):
-		return fmt.Errorf("the server refuses the login: check %s, %s and %s: %w", keyUser, keyPassword, keyAuthSource, err)
+		return configdef.Errorf("the server refuses the login: check %s, %s and %s: %w", configdef.Ref(keyUser),
+			configdef.Ref(keyPassword), configdef.Ref(keyAuthSource), err)
 	case hasCode(err, codeHistoryLost, codeTokenGone, codeInvalidToken, codeCappedLost):
 		return &lostError{err: err}
 	case hasCode(err, codeUnauthorized):
-		return fmt.Errorf("the user lacks a role: grant it readAnyDatabase on admin (with capture.scope, read on capture.target is enough), and for capture.mode=oplog also read on local: %w", err)
+		return configdef.Errorf("the user lacks a role: grant it readAnyDatabase on admin (with %s, read on %s is "+
+			"enough), and for %s also read on local: %w", configdef.Ref("capture.scope"), configdef.Ref("capture.target"),
+			configdef.Ref("capture.mode=oplog"), err)
 	case hasCode(err, codeTooLarge, codeUnknownStage): // the stage is splitStage
-		return fmt.Errorf("a change is larger than the server can send (16 MB including its images): upgrade to MongoDB 7, or set capture.mode=change_streams, which leaves out the whole document, until Millrace has read this change: %w", err)
+		return configdef.Errorf("a change is larger than the server can send (16 MB including its images): upgrade to "+
+			"MongoDB 7, or set %s=change_streams, which leaves out the whole document, until Millrace has read this "+
+			"change: %w", configdef.Ref("capture.mode"), err)
 	case hasCode(err, codeNotReplicaSet):
 		return fmt.Errorf("the server is not a replica set and has no change streams: start it with --replSet and run rs.initiate(): %w", err)
 	case errors.As(err, &selection), errors.As(err, &again) && again.Retryable(), mongo.IsNetworkError(err), mongo.IsTimeout(err), errors.Is(err, context.DeadlineExceeded):

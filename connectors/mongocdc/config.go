@@ -217,11 +217,10 @@ func checkTogether(v configdef.Values) []configdef.Problem {
 	out := cdc.CheckExclusive(v, [2]string{keyDBInclude, keyDBExclude}, [2]string{keyCollInclude, keyCollExclude})
 	if v.OK(keyScope) && v.OK(keyTarget) {
 		if _, valid := scopeOf(v); !valid {
-			out = append(out, configdef.Problem{
-				Key: keyTarget, Value: v.String(keyTarget),
-				Message: "capture.target must be a database for capture.scope=database, database.collection for " +
-					"capture.scope=collection, and empty for capture.scope=deployment.",
-			})
+			out = append(out, configdef.Problem{Key: keyTarget, Value: v.String(keyTarget)}.
+				WithMessage("%s must be a database for %s, database.collection for %s, and empty for %s.",
+					configdef.Ref("capture.target"), configdef.Ref("capture.scope=database"),
+					configdef.Ref("capture.scope=collection"), configdef.Ref("capture.scope=deployment")))
 		}
 	}
 	if v.OK(keyAnyHost) && v.Bool(keyAnyHost) {
@@ -237,7 +236,9 @@ func checkTogether(v configdef.Values) []configdef.Problem {
 				continue
 			}
 			if got := v.String(key); got != fullDefault && got != fullLookup && got != beforeOff {
-				out = append(out, configdef.Problem{Key: key, Value: got, Message: fmt.Sprintf("The oplog has no images: with capture.mode=oplog, %s cannot be %s; use a capture.mode with change streams.", key, got)})
+				out = append(out, configdef.Problem{Key: key, Value: got}.WithMessage(
+					"The oplog has no images: with %s=oplog, %s cannot be %s; use a %s with change streams.",
+					configdef.Ref("capture.mode"), key, got, configdef.Ref("capture.mode")))
 			}
 		}
 	}
@@ -323,11 +324,10 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 	s.events, s.stream, s.rate = v.Bool(connectors.TableEventsKey), cdc.HasStreamTopic(v), int(v.Int(cdc.KeyRate))
 	if s.events && (v.IsSet(keyFormat) && !s.whole || s.full == fullDefault || s.full == fullAvailable ||
 		len(s.skipped) > 0) {
-		return nil, []configdef.Problem{{
-			Key: connectors.TableEventsKey, Value: "true",
-			Message: "Table events need the whole document of each change: use document.format=document and " +
-				"capture.mode=change_streams_update_full, and skip no operations.",
-		}}
+		return nil, []configdef.Problem{configdef.Problem{Key: connectors.TableEventsKey, Value: "true"}.
+			WithMessage("Table events need the whole document of each change: use %s=document and "+
+				"%s=change_streams_update_full, and skip no operations.", configdef.Ref("document.format"),
+				configdef.Ref("capture.mode"))}
 	}
 	s.whole, s.extension.Shard = s.whole || s.events, v.String(cdc.KeyShard)
 	if shard := s.extension.Shard; shard != "" && !s.events {
@@ -335,8 +335,10 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 		return nil, []configdef.Problem{{Key: cdc.KeyShard, Value: shard, Message: message}}
 	}
 	if shard := s.extension.Shard; strings.EqualFold(shard, "_id") || strings.EqualFold(shard, "doc") {
-		message := "shard.column needs another name than _id and doc."
-		return nil, []configdef.Problem{{Key: cdc.KeyShard, Value: shard, Message: message}}
+		p := configdef.Problem{Key: cdc.KeyShard, Value: shard}
+		return nil, []configdef.Problem{
+			p.WithMessage("%s needs another name than _id and doc.", configdef.Ref(cdc.KeyShard)),
+		}
 	}
 	if problems := cdc.NeedsEvents(v, cdc.ReloadRequestsKey); len(problems) > 0 {
 		return nil, problems

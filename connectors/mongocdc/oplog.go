@@ -13,6 +13,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
@@ -70,7 +71,8 @@ type entry struct {
 
 // errForm says that an entry is of a form that is not known (I5).
 func errForm(e *entry, format string, args ...any) error {
-	return fmt.Errorf("oplog entry %s of %s (op %q): %s", placeOf(e.TS), e.NS, e.Op, fmt.Sprintf(format, args...))
+	return configdef.Errorf("oplog entry %s of %s (op %q): %s", placeOf(e.TS), e.NS, e.Op,
+		configdef.Phrasef(format, args...))
 }
 
 // changes appends the changes of an entry that is no transaction's, in order. lookup says that updates need not be understood.
@@ -157,7 +159,8 @@ func (e *entry) update(c *change, lookup bool) error {
 		if lookup {
 			return nil // the document says it
 		}
-		return errForm(e, "the source does not support its update format %s (%v); set %s=updateLookup", el.Key(), err, keyFull)
+		return errForm(e, "the source does not support its update format %s (%v); set %s=updateLookup", el.Key(), err,
+			configdef.Ref(keyFull))
 	}
 	if u.set, err = bson.Marshal(set); err != nil {
 		return errForm(e, "%v", err)

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // A read in the order of a random _id visits a page for each document. So the snapshot may walk along
@@ -237,7 +238,7 @@ func (n *snapshot) fillRecords(ctx context.Context, coll *mongo.Collection, k *c
 	}
 	id, hasID := page.Token.RecordID.Int64OK()
 	if len(page.Docs) > 0 && !hasID {
-		return fmt.Errorf("%w; set %s=key", errNoRecordID, keyReadOrder)
+		return configdef.Errorf("%w; set %s=key", errNoRecordID, configdef.Ref(keyReadOrder))
 	}
 	k.docs, k.records.After, k.last = page.Docs, id, len(page.Docs) == 0 || id >= k.records.Last
 	for _, doc := range k.docs {

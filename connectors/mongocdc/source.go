@@ -63,10 +63,8 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	if mongoclient.Refused(err) || hasCode(err, codeUnauthorized) {
 		key = keyUser
 	}
-	return []configdef.Problem{{
-		Key: key, Value: "[hidden]",
-		Message: fmt.Sprintf("Cannot use the server of %s: %v.", keyURI, err),
-	}}
+	return []configdef.Problem{configdef.Problem{Key: key, Value: "[hidden]"}.
+		WithMessage("Cannot use the server of %s: %v.", configdef.Ref(keyURI), err)}
 }
 
 // inspect looks at whether the server can do what the config asks for.
@@ -254,11 +252,12 @@ func (t *source) begin(ctx context.Context, tc connectors.SourceContext, s *sett
 			return nil, nil, err
 		}
 		if p.oplog != s.oplog {
-			return nil, nil, fmt.Errorf("the stored offset belongs to mode %v, but %s has changed: set the old mode again, or delete the offset and start with a snapshot", stored[offMode], keyCapture)
+			return nil, nil, configdef.Errorf("the stored offset belongs to mode %v, but %s has changed: set the old mode "+
+				"again, or delete the offset and start with a snapshot", stored[offMode], configdef.Ref(keyCapture))
 		}
 		if p.scope != s.filter.scopeText() {
-			return nil, nil, fmt.Errorf("%s or %s has changed since the offset was stored: "+
-				"set the old values again, or delete the offset and start with a snapshot", keyScope, keyTarget)
+			return nil, nil, configdef.Errorf("%s or %s has changed since the offset was stored: set the old values "+
+				"again, or delete the offset and start with a snapshot", keyScope, configdef.Ref(keyTarget))
 		}
 		f, err := t.feed(ctx, s, p.mark)
 		if err == nil && s.snapshotMode == "when_needed" {
@@ -309,7 +308,8 @@ func (t *source) feed(ctx context.Context, s *settings, m mark) (feed, error) {
 	}
 	if m.token != nil {
 		if _, err := tokenTime(m.token); err != nil {
-			return nil, fmt.Errorf("the server's resume tokens contain no readable time, unlike MongoDB's own; if the server has an oplog, use %s=oplog", keyCapture)
+			return nil, configdef.Errorf("the server's resume tokens contain no readable time, unlike MongoDB's own; if "+
+				"the server has an oplog, use %s=oplog", configdef.Ref(keyCapture))
 		}
 	}
 	f := &streamFeed{set: s, client: t.client, at: m}

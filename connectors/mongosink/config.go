@@ -109,11 +109,11 @@ func connect(ctx context.Context, v configdef.Values) (*mongo.Client, error) {
 	// I2: what Flush reports as written outlives a failover.
 	o.SetWriteConcern(writeconcern.Majority())
 	if err := o.Validate(); err != nil {
-		return nil, fmt.Errorf("%s: %w", keyURI, err)
+		return nil, configdef.Errorf("%s: %w", configdef.Ref(keyURI), err)
 	}
 	c, err := mongo.Connect(o)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", keyURI, err)
+		return nil, configdef.Errorf("%s: %w", configdef.Ref(keyURI), err)
 	}
 	if err := c.Database("admin").RunCommand(ctx, bson.D{{Key: "ping", Value: 1}}).Err(); err != nil {
 		mongoclient.Close(ctx, c)
@@ -137,10 +137,8 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	if mongoclient.Refused(err) {
 		key = keyUser
 	}
-	return []configdef.Problem{{
-		Key: key, Value: "[hidden]",
-		Message: fmt.Sprintf("Cannot use the server of %s: %v.", keyURI, err),
-	}}
+	return []configdef.Problem{configdef.Problem{Key: key, Value: "[hidden]"}.
+		WithMessage("Cannot use the server of %s: %v.", configdef.Ref(keyURI), err)}
 }
 
 // explain says what an error means, and whether it may pass.
@@ -150,7 +148,8 @@ func explain(err error) error {
 	case err == nil, errors.Is(err, context.Canceled):
 		return err
 	case mongoclient.Refused(err):
-		return fmt.Errorf("the server refuses the login: check %s and %s: %w", keyUser, keyPassword, err)
+		return configdef.Errorf("the server refuses the login: check %s and %s: %w", configdef.Ref(keyUser),
+			configdef.Ref(keyPassword), err)
 	case mongoclient.HasCode(err, 13):
 		return fmt.Errorf("the user lacks a privilege: grant it readWrite on the database: %w", err)
 	case mongo.IsNetworkError(err), mongo.IsTimeout(err), errors.Is(err, context.DeadlineExceeded), strings.Contains(err.Error(), "server selection error"):

@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -196,8 +197,8 @@ func takeColumns(p *pending, l *layout, c *record.ChangeEvent, index int) error 
 	case absent == "":
 		return p.replace(id, set, index)
 	case moves:
-		return fmt.Errorf("an update of the key lacks column %q: set toast.mode=read in the source, or "+
-			"binlog_row_image=FULL", absent)
+		return configdef.Errorf("an update of the key lacks column %q: set %s=read in the source, or "+
+			"binlog_row_image=FULL", absent, configdef.Ref("toast.mode"))
 	}
 	update := bson.D{{Key: "$set", Value: set}}
 	if len(unset) > 0 {

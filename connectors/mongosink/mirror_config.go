@@ -1,7 +1,6 @@
 package mongosink
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 
@@ -61,10 +60,8 @@ func checkMirror(v configdef.Values) (problems []configdef.Problem) {
 	}
 	need := func(key, want string, holds func() bool) {
 		if v.OK(key) && !holds() {
-			problems = append(problems, configdef.Problem{
-				Key: key, Value: v.Given()[key],
-				Message: fmt.Sprintf("A mirror (%s=evolve) needs %s to be %s.", tables.Evolution, key, want),
-			})
+			problems = append(problems, configdef.Problem{Key: key, Value: v.Given()[key]}.
+				WithMessage("A mirror (%s=evolve) needs %s to be %s.", configdef.Ref(tables.Evolution), key, want))
 		}
 	}
 	need(keyDatabase, "a fixed name", func() bool { return !placeholder.MatchString(v.String(keyDatabase)) })

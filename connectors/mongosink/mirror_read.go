@@ -2,10 +2,10 @@ package mongosink
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -21,7 +21,8 @@ var _ interface {
 // withMirror calls read with an open mirror.
 func withMirror(ctx context.Context, config map[string]string, read func(*mirror) error) error {
 	if !mirrors(config) {
-		return fmt.Errorf("only a mongodb-sink with %s=evolve knows the columns of its collections", tables.Evolution)
+		return configdef.Errorf("only a mongodb-sink with %s=evolve knows the columns of its collections",
+			configdef.Ref(tables.Evolution))
 	}
 	m := &mirror{}
 	defer m.Close() //nolint:contextcheck // it must also disconnect after ctx has ended

@@ -13,6 +13,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/mongoclient"
 	"github.com/millrace/millrace/connectors/internal/tables"
@@ -89,7 +90,7 @@ func (m *mirror) ensure(ctx context.Context, name string, t *record.Table) (*lay
 	}
 	if !l.hasKeyOf(t) {
 		err := tables.Errorf(name, "the key of table %s has changed, and with it the _id of each document in %s: set "+
-			"%s=true and reload the table", t.Name, name, tables.RetypeEnabled)
+			"%s=true and reload the table", t.Name, name, configdef.Ref(tables.RetypeEnabled))
 		return nil, connectors.WithCode(err, connectors.CodeTableUnsuitable, "")
 	}
 	for i := range t.Columns {

@@ -218,7 +218,8 @@ func (t *task) put(p *pending, r *record.Record, c *record.ChangeEvent, id docID
 	if t.strategy != writeUpdate {
 		for i := range c.After {
 			if c.After[i].Kind == record.KindAbsent {
-				return fmt.Errorf("the row lacks column %q; the mongodb-sink needs whole rows, or %s=update", c.Table.Columns[i].Name, keyStrategy)
+				return configdef.Errorf("the row lacks column %q; the mongodb-sink needs whole rows, or %s=update",
+					c.Table.Columns[i].Name, configdef.Ref(keyStrategy))
 			}
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/mysql"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // access says how much of a table the user may read.
@@ -211,7 +212,7 @@ func (s *settings) cascadeFinding(id tableID, keys []string, info *serverInfo) c
 			id, strings.Join(keys, ", ")),
 	}
 	if s.cascades == cascadeReport {
-		f.Fix += " and set " + cascadeKey.Name + "=reload"
+		f.Fix += f.Mentions.Sprintf(" and set %s=reload", configdef.Ref(cascadeKey.Name))
 	}
 	f.Fix += ", or remove CASCADE and SET NULL from the foreign keys, " +
 		"and change these rows in the application or by triggers"
@@ -285,9 +286,8 @@ func (s *settings) checkDatabases(ctx context.Context, c *conn, visible []tableI
 				Code: connectors.CodeMissingPrivilege,
 				Message: fmt.Sprintf("User %q lacks the SELECT privilege on database %s as a whole. "+
 					"The server hides tables without a grant, so Millrace cannot read their rows", s.user, db),
-				Fix: fmt.Sprintf("run GRANT SELECT ON %s.* TO %s, or name each table in %s",
-					quoteName(db), quoteText(s.user), keyTableInclude),
-			})
+			}.WithFix("run GRANT SELECT ON %s.* TO %s, or name each table in %s", quoteName(db), quoteText(s.user),
+				configdef.Ref(keyTableInclude)))
 		}
 	}
 	return out, nil

@@ -124,7 +124,8 @@ func (s *settings) sslRefusal(err error) error {
 	var my *mysql.MyError
 	switch {
 	case errors.Is(err, errCleartext):
-		return sslProblem(keySSLMode, s.sslMode, err.Error()+"; use verify_ca or verify_identity, and set "+keySSLCA)
+		cause := configdef.Errorf("%v; use verify_ca or verify_identity, and set %s.", err, configdef.Ref(keySSLCA))
+		return configdef.AsError([]configdef.Problem{configdef.InvalidBecause(keySSLMode, s.sslMode, cause)})
 	case errors.As(err, &host):
 		return sslProblem(keySSLMode, s.sslMode, fmt.Sprintf("the server's certificate is not valid for %s: %v; connect by a name that it contains, or use verify_ca", s.host, host))
 	case errors.As(err, new(x509.UnknownAuthorityError)), errors.As(err, new(x509.CertificateInvalidError)):
@@ -141,14 +142,14 @@ func (s *settings) sslRefusal(err error) error {
 const sameReplicaMariaDB = 4052
 
 // sslHint is the other reason why a server may refuse a user.
-func (s *settings) sslHint() string {
+func (s *settings) sslHint() configdef.Phrase {
 	switch {
 	case s.sslMode == "disabled":
-		return "; if the server requires encryption, also set database.ssl.mode"
+		return configdef.Phrasef("; if the server requires encryption, also set %s", configdef.Ref(keySSLMode))
 	case s.sslCert == "":
-		return "; if the user needs a certificate, also set database.ssl.cert"
+		return configdef.Phrasef("; if the user needs a certificate, also set %s", configdef.Ref(keySSLCert))
 	}
-	return ""
+	return configdef.Phrase{}
 }
 
 // secureTransportRequired is what MySQL with require_secure_transport answers; MariaDB says that it refuses the user.
@@ -166,15 +167,19 @@ func (s *settings) explain(doing string, err error) error {
 	}
 	switch my.Code {
 	case 1045:
-		return fmt.Errorf("%s: the server refuses user %q or its password (database.user and database.password)%s: %w", doing, s.user, s.sslHint(), err)
+		return configdef.Errorf("%s: the server refuses user %q or its password (%s and %s)%s: %w", doing, s.user,
+			configdef.Ref("database.user"), configdef.Ref("database.password"), s.sslHint(), err)
 	case 1227, 1142, 1044:
 		return fmt.Errorf("%s: user %q lacks a privilege: %w; run %s", doing, s.user, err, s.grant())
 	case 1236, sameReplicaMariaDB:
 		if my.Code == sameReplicaMariaDB || strings.Contains(my.Message, "server_uuid") || strings.Contains(my.Message, "server_id") || strings.Contains(my.Message, "same server") {
-			return fmt.Errorf("%s: another replica has connected with server id %d, and the server keeps only the newer one; set database.server.id of one of them to a number that no other replica uses: %w", doing, s.serverID, err)
+			return configdef.Errorf("%s: another replica has connected with server id %d, and the server keeps only the "+
+				"newer one; set %s of one of them to a number that no other replica uses: %w", doing, s.serverID,
+				configdef.Ref("database.server.id"), err)
 		}
-		return &purgedError{fmt.Errorf("%s: the server no longer has the binlog at the stored offset: %w; "+
-			"keep binlogs longer (binlog_expire_logs_seconds), or set snapshot.mode=when_needed", doing, err)}
+		return &purgedError{configdef.Errorf("%s: the server no longer has the binlog at the stored offset: %w; keep "+
+			"binlogs longer (binlog_expire_logs_seconds), or set %s=when_needed", doing, err,
+			configdef.Ref("snapshot.mode"))}
 	}
 	if err = fmt.Errorf("%s: %w", doing, err); passes(my) {
 		return connectors.Retriable(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/mysql"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
@@ -47,8 +48,9 @@ func (s *settings) checkHasAll(ctx context.Context, c *conn, info *serverInfo, g
 		lost = still == missing && !applying && v["read_only"] == "OFF"
 	}
 	if lost {
-		return &purgedError{fmt.Errorf("the server has lost transactions %s, which Millrace has delivered, as in "+
-			"a failover; with %s=when_needed, the source makes a new snapshot by itself", missing, keySnapshotMode)}
+		return &purgedError{configdef.Errorf("the server has lost transactions %s, which Millrace has delivered, as in "+
+			"a failover; with %s=when_needed, the source makes a new snapshot by itself", missing,
+			configdef.Ref(keySnapshotMode))}
 	}
 	return connectors.Retriable(cdc.PositionLost(fmt.Errorf("the server lacks transactions %s, which the stored "+
 		"offset contains. If it is a replica that lags behind, wait. If it was promoted and has applied its relay log, "+

@@ -18,6 +18,7 @@ import (
 	"github.com/pingcap/tidb/pkg/parser/ast"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
@@ -379,13 +380,10 @@ func (s *stream) settle(ctx context.Context, id tableID) (*catalogTable, error) 
 			return nil, errReadLater
 		}
 		return nil, &unknownShapeError{
-			cdc.PositionLost(fmt.Errorf(
-				"the binlog event of table %s after %s has no column names, and %q has altered the table at %s, so Millrace "+
-					"does not know its earlier columns. To prevent this in future, run SET GLOBAL "+
-					"binlog_row_metadata='FULL' on the server. With %s=when_needed, the source makes a new snapshot by itself",
-				id,
-				s.read, a.sql, a.at, keySnapshotMode,
-			)),
+			cdc.PositionLost(configdef.Errorf("the binlog event of table %s after %s has no column names, and %q has "+
+				"altered the table at %s, so Millrace does not know its earlier columns. To prevent this in future, run SET "+
+				"GLOBAL binlog_row_metadata='FULL' on the server. With %s=when_needed, the source makes a new snapshot by "+
+				"itself", id, s.read, a.sql, a.at, configdef.Ref(keySnapshotMode))),
 		}
 	}
 	if cat != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/replication"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
 
@@ -40,9 +41,9 @@ func (s *settings) checkNotRestored(ctx context.Context, c *conn, info *serverIn
 		return err
 	}
 	restored := func(format string, args ...any) error {
-		return &purgedError{fmt.Errorf("the server's history has changed, as after a restore from a snapshot: %s. It may "+
-			"lack changes that Millrace has delivered; with %s=when_needed, the source makes a new snapshot by itself",
-			fmt.Sprintf(format, args...), keySnapshotMode)}
+		return &purgedError{configdef.Errorf("the server's history has changed, as after a restore from a snapshot: "+
+			"%s. It may lack changes that Millrace has delivered; with %s=when_needed, the source makes a new snapshot by "+
+			"itself", fmt.Sprintf(format, args...), configdef.Ref(keySnapshotMode))}
 	}
 	if newest := logs[len(logs)-1][0]; fileNumber(newest) < fileNumber(p.at.file) {
 		return restored("its newest binlog is %s, but Millrace has read up to %s", newest, p.at)

@@ -11,6 +11,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/mysql"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 )
@@ -221,8 +222,8 @@ func (s *settings) available(ctx context.Context, c *conn, info *serverInfo, p *
 			return err
 		}
 		if row[0] != "" {
-			return &purgedError{fmt.Errorf("the server has purged transactions %s, which Millrace has not read; with "+
-				"%s=when_needed, it makes a new snapshot by itself", row[0], keySnapshotMode)}
+			return &purgedError{configdef.Errorf("the server has purged transactions %s, which Millrace has not read; "+
+				"with %s=when_needed, it makes a new snapshot by itself", row[0], configdef.Ref(keySnapshotMode))}
 		}
 		return nil
 	}
@@ -239,8 +240,8 @@ func (s *settings) available(ctx context.Context, c *conn, info *serverInfo, p *
 			return nil
 		}
 	}
-	return &purgedError{fmt.Errorf("the server no longer has binlog %s, where the source must continue; with "+
-		"%s=when_needed, it makes a new snapshot by itself", p.at.file, keySnapshotMode)}
+	return &purgedError{configdef.Errorf("the server no longer has binlog %s, where the source must continue; with "+
+		"%s=when_needed, it makes a new snapshot by itself", p.at.file, configdef.Ref(keySnapshotMode))}
 }
 
 const systemDatabases = "'mysql','sys','information_schema','performance_schema'"
@@ -266,9 +267,9 @@ func (s *settings) reachesBack(ctx context.Context, c *conn, p *position) error 
 	}
 	for domain, g := range begin.(*mysql.MariadbGTIDSet).Sets {
 		if h := have.Sets[domain]; h == nil || h.SequenceNumber < g.SequenceNumber {
-			return &purgedError{fmt.Errorf("the server's oldest binlog %s starts at GTID %s, but Millrace has only "+
+			return &purgedError{configdef.Errorf("the server's oldest binlog %s starts at GTID %s, but Millrace has only "+
 				"read up to %s; with %s=when_needed, it makes a new snapshot by itself", oldest[0], row[0], p.gtids,
-				keySnapshotMode)}
+				configdef.Ref(keySnapshotMode))}
 		}
 	}
 	return nil

@@ -77,7 +77,8 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	defer c.close()
 	_, refusals, err := s.inspect(ctx, c)
 	if err != nil {
-		return []configdef.Problem{{Key: keyHost, Value: s.host, Message: fmt.Sprintf("The server at %s does not answer: %v.", s.addr(), err)}}
+		return []configdef.Problem{configdef.Problem{Key: keyHost, Value: s.host}.WithMessage(
+			"The server at %s does not answer: %v.", s.addr(), err)}
 	}
 	return refusals.Problems()
 }
@@ -88,8 +89,12 @@ func dialProblems(s *settings, err error) []configdef.Problem {
 	}
 	var my *mysql.MyError
 	if errors.As(err, &my) && my.Code == mysql.ER_ACCESS_DENIED_ERROR {
-		msg := fmt.Sprintf("The server at %s refuses user %q or its password; check both%s.", s.addr(), s.user, s.sslHint())
-		return []configdef.Problem{{Key: keyUser, Value: s.user, Message: msg}, {Key: keyPassword, Value: "[hidden]", Message: msg}}
+		msg := configdef.Phrasef("The server at %s refuses user %q or its password; check both%s.", s.addr(), s.user,
+			s.sslHint())
+		return []configdef.Problem{
+			{Key: keyUser, Value: s.user, Message: msg.Text, Mentions: msg.Mentions},
+			{Key: keyPassword, Value: "[hidden]", Message: msg.Text, Mentions: msg.Mentions},
+		}
 	}
 	return cdc.NoConnection(s.host, s.addr(), err)
 }
@@ -292,10 +297,8 @@ func (t *source) place(
 		}
 	}
 	if s.SnapshotMode == "recovery" {
-		return nil, false, fmt.Errorf(
-			"%s=recovery needs a stored offset, but there is none; use initial or no_data",
-			keySnapshotMode,
-		)
+		return nil, false, configdef.Errorf("%s=recovery needs a stored offset, but there is none; use initial or "+
+			"no_data", configdef.Ref(keySnapshotMode))
 	}
 	if at, err = s.start(ctx, c, info); err == nil {
 		at.Stored = next

@@ -12,6 +12,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -525,7 +526,8 @@ func (c *catalogTable) skipped(shaping *cdc.Shaping) bool {
 
 // errVersioned refuses tables whose history is logged like rows of theirs.
 func errVersioned(names string) error {
-	return fmt.Errorf("the source does not support tables WITH SYSTEM VERSIONING, because the binlog mixes their old and current rows: exclude %s with %s", names, cdc.KeyTableExclude)
+	return configdef.Errorf("the source does not support tables WITH SYSTEM VERSIONING, because the binlog mixes "+
+		"their old and current rows: exclude %s with %s", names, configdef.Ref(cdc.KeyTableExclude))
 }
 
 // build makes the captured table and the codecs. wire is nil for a shape that only the snapshot uses.
@@ -655,7 +657,8 @@ func newCodec(c *record.Column, typ byte, meta uint16, out int) (codec, error) {
 	case record.FamilyChar, record.FamilyVarchar, record.FamilyText:
 		cs, ok := charsets[c.Charset]
 		if !ok && out >= 0 {
-			return k, fmt.Errorf("column %s has character set %s, which is not supported; leave it out with column.exclude.list", c.Name, c.Charset)
+			return k, configdef.Errorf("column %s has character set %s, which is not supported; leave it out with %s",
+				c.Name, c.Charset, configdef.Ref("column.exclude.list"))
 		}
 		k.text = cs
 	}

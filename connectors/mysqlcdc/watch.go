@@ -128,10 +128,9 @@ func (w *watcher) check(ctx context.Context) *checkResult {
 		w.stream.setFindings("checks")
 	case ctx.Err() == nil && !connectors.IsRetriable(err):
 		w.stream.setFindings("checks", connectors.Finding{
-			Code:    connectors.CodeCheckFailed,
-			Message: "Millrace cannot check whether it sees all changes: " + err.Error(),
-			Fix:     "remove the cause; Millrace keeps trying",
-		})
+			Code: connectors.CodeCheckFailed,
+			Fix:  "remove the cause; Millrace keeps trying",
+		}.WithMessage("Millrace cannot check whether it sees all changes: %v", err))
 	}
 	return result
 }

@@ -314,7 +314,8 @@ func (s *sink) markAccepted(ctx context.Context, failed message, later []message
 }
 
 func noStream(subject string, err error) error {
-	err = fmt.Errorf("no stream accepts subject %s: create one, or set %s=false: %w", subject, JetStream, err)
+	err = configdef.Errorf("no stream accepts subject %s: create one, or set %s=false: %w", subject,
+		configdef.Ref(JetStream), err)
 	return connectors.Retriable(&queue.RejectedError{Err: err, OfAddress: true})
 }
 

@@ -39,12 +39,11 @@ var sourceSpec = serverSpec().With(configdef.New(
 ).Declare(sourceEffects)).Cross(func(v configdef.Values) []configdef.Problem {
 	var out []configdef.Problem
 	if v.String(Stream) == "" && v.String(Subject) == "" {
-		out = append(out, configdef.Problem{Key: Stream, Message: "Set nats.stream or nats.subject."})
+		out = append(out, configdef.Problem{Key: Stream}.WithMessage("Set %s or %s.",
+			configdef.Ref("nats.stream"), configdef.Ref("nats.subject")))
 	} else if v.String(Stream) == "" && strings.Contains(v.String(queue.Topic), "${stream}") {
-		out = append(out, configdef.Problem{
-			Key: queue.Topic, Value: v.String(queue.Topic),
-			Message: "Without nats.stream, topic must be a plain topic name.",
-		})
+		out = append(out, configdef.Problem{Key: queue.Topic, Value: v.String(queue.Topic)}.
+			WithMessage("Without %s, topic must be a plain topic name.", configdef.Ref("nats.stream")))
 	}
 	return out
 })
@@ -206,7 +205,8 @@ func (s *source) complete(info *jetstream.StreamInfo, made string) error {
 		return nil
 	}
 	if s.v.String(queue.Gap) == queue.GapFail {
-		return fmt.Errorf("%s; with %s=%s the source continues with the existing messages", what, queue.Gap, queue.GapContinue)
+		return configdef.Errorf("%s; with %s=%s the source continues with the existing messages", what,
+			configdef.Ref(queue.Gap), queue.GapContinue)
 	}
 	s.log.Warn("messages of a stream are missing; the connector continues", "stream", info.Config.Name, "err", what)
 	s.next = max(info.State.FirstSeq, 1)

@@ -224,26 +224,25 @@ func (m *mailer) explain(err error, login bool) error {
 	case code >= 500 && login:
 		f.login = code == 530 || code == 534 || code == 535 || code == 538
 		if f.login {
-			f.err = fmt.Errorf("%w; check %s and %s", f.err, webclient.User, webclient.Password)
+			f.err = configdef.Errorf("%w; check %s and %s", f.err, configdef.Ref(webclient.User),
+				configdef.Ref(webclient.Password))
 		}
 	case code >= 500 && senderRefused.MatchString(err.Error()):
 		f.content, f.sender = false, true
-		f.err = fmt.Errorf(
-			"%w; the server does not accept mail from this sender: check %s, and the account at its provider",
-			f.err,
-			MailFrom,
-		)
+		f.err = configdef.Errorf("%w; the server does not accept mail from this sender: check %s, and the account at "+
+			"its provider", f.err, configdef.Ref(MailFrom))
 	case f.content && exceedsQuota(err), code >= 500 && tooMuchSent.MatchString(err.Error()):
 		f.content, f.passing, f.often = false, true, true
 	case code >= 500:
 	case errors.As(err, &record):
-		f.err = fmt.Errorf("%w; this port does not use TLS from the start, which %s=tls requires: use port 465, or starttls",
-			f.err, SMTPSecurity)
+		f.err = configdef.Errorf("%w; this port does not use TLS from the start, which %s requires: use port 465, or "+
+			"starttls", f.err, configdef.Ref(SMTPSecurity+"=tls"))
 	case errors.As(err, &cert):
-		f.err = fmt.Errorf("%w; set %s to the file of the certificate authority", f.err, webclient.SSLCA)
+		f.err = configdef.Errorf("%w; set %s to the file of the certificate authority", f.err,
+			configdef.Ref(webclient.SSLCA))
 	case code == 0 && (strings.Contains(err.Error(), "does not support") || errors.Is(err, mail.ErrNoSupportedAuthDiscovered)):
-		f.err = fmt.Errorf("%w; check the user. To send without encryption and login, set %s=none",
-			f.err, SMTPSecurity)
+		f.err = configdef.Errorf("%w; check the user. To send without encryption and login, set %s", f.err,
+			configdef.Ref(SMTPSecurity+"=none"))
 	default:
 		f.passing = true
 	}

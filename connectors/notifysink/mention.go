@@ -1,7 +1,6 @@
 package notifysink
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -56,8 +55,6 @@ func unheard(v configdef.Values) error {
 	if v.String(Channel) != "wecom" || v.String(Format) != "markdown" || len(m.phones) == 0 && !m.all {
 		return nil
 	}
-	return fmt.Errorf(
-		"WeCom's markdown mentions people only by account id, not by phone number, and cannot mention everybody: use ids, or set %s=text",
-		Format,
-	)
+	return configdef.Errorf("WeCom's markdown mentions people only by account id, not by phone number, and cannot "+
+		"mention everybody: use ids, or set %s=text", configdef.Ref(Format))
 }

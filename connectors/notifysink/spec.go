@@ -197,7 +197,7 @@ func together(v configdef.Values) (out []configdef.Problem) {
 	need := func(keys ...string) {
 		for _, k := range keys {
 			if v.OK(k) && v.String(k) == "" {
-				out = append(out, configdef.Problem{Key: k, Message: fmt.Sprintf("%s needs %s.", subject, k)})
+				out = append(out, configdef.Problem{Key: k}.WithMessage("%s needs %s.", subject, configdef.Ref(k)))
 			}
 		}
 	}
@@ -211,8 +211,9 @@ func together(v configdef.Values) (out []configdef.Problem) {
 	}
 	need(SMTPHost, MailFrom, MailTo)
 	if v.String(SMTPSecurity) == "none" && v.String(webclient.User) != "" {
-		cause := fmt.Sprintf("the password of %s would be sent unencrypted; use starttls or tls", webclient.User)
-		out = append(out, configdef.Invalid(SMTPSecurity, "none", cause))
+		cause := configdef.Errorf("the password of %s would be sent unencrypted; use starttls or tls",
+			configdef.Ref(webclient.User))
+		out = append(out, configdef.InvalidBecause(SMTPSecurity, "none", cause))
 	}
 	return out
 }

@@ -255,7 +255,7 @@ func (t *task) wanted(ctx context.Context, e *event, seen []byte) (bool, error) 
 func (t *task) quietKey(ctx context.Context, seen []byte) (string, error) {
 	text, err := t.key.Render(ctx, seen)
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", QuietKey, err)
+		return "", configdef.Errorf("%s: %w", configdef.Ref(QuietKey), err)
 	}
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:12]), nil

@@ -33,7 +33,7 @@ type expressions struct {
 func compile(v configdef.Values) (x expressions, problems []configdef.Problem) {
 	bad := func(key string, err error) {
 		if err != nil {
-			problems = append(problems, configdef.Invalid(key, v.String(key), err.Error()))
+			problems = append(problems, configdef.InvalidBecause(key, v.String(key), err))
 		}
 	}
 	template := func(key string, n mapping.Names, e mapping.Encoding) *mapping.Template {
@@ -70,7 +70,8 @@ func compile(v configdef.Values) (x expressions, problems []configdef.Problem) {
 		x.body = template(Body, names(eventVars, messageVars, bodyVars), encodingOf(v))
 	}
 	if namesOne(x.body) && v.String(Digest) == digestAlways {
-		bad(Digest, fmt.Errorf("%s uses a variable of a single event, so each event needs its own message; use only events, or set %s=%s", Body, Digest, digestNever))
+		bad(Digest, configdef.Errorf("%s uses a variable of a single event, so each event needs its own message; use "+
+			"only events, or set %s=%s", Body, configdef.Ref(Digest), digestNever))
 	}
 	return x, problems
 }
@@ -151,7 +152,7 @@ func (x *expressions) fill(ctx context.Context, m *message) (n notice, err error
 			err = fmt.Errorf("the result of the template is larger than %d KiB", maxText>>10)
 		}
 		if err != nil {
-			err = fmt.Errorf("%s: %w", key, err)
+			err = configdef.Errorf("%s: %w", configdef.Ref(key), err)
 		}
 		return text
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -248,7 +249,8 @@ func (m *miner) take(ctx context.Context, r *redo) error {
 		return needsSnapshot(fmt.Errorf("the log has a gap at SCN %d (%s): changes are missing", r.scn, r.info))
 	case codeUnsupported:
 		if m.tables[r.owner+"."+r.table] != nil {
-			return fmt.Errorf("%s: LogMiner does not support the change (%s): leave the table out (%s)", where(), r.info, keyTableExclude)
+			return configdef.Errorf("%s: LogMiner does not support the change (%s): leave the table out (%s)", where(),
+				r.info, configdef.Ref(keyTableExclude))
 		}
 	}
 	return nil

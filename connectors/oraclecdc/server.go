@@ -15,6 +15,7 @@ import (
 	"github.com/sijms/go-ora/v2/network"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
@@ -63,7 +64,7 @@ func (o *oracle) open(ctx context.Context) (err error) {
 	}
 	if o.set.pdb != "" {
 		if _, err := o.data.ExecContext(ctx, "ALTER SESSION SET CONTAINER = "+quote(o.set.pdb)); err != nil {
-			return fmt.Errorf("%s: %w", keyPDB, o.explain(err))
+			return configdef.Errorf("%s: %w", configdef.Ref(keyPDB), o.explain(err))
 		}
 		if _, err := o.data.ExecContext(ctx, formats); err != nil { // the container has defaults of its own
 			return o.explain(err)
@@ -144,9 +145,11 @@ func (o *oracle) explain(err error) error {
 		return needsSnapshot(fmt.Errorf("the source cannot read the rows as of the snapshot's SCN, because a table "+
 			"was created, altered or indexed after it: run no DDL during the new snapshot: %w", err))
 	case n == 12505:
-		return fmt.Errorf("the listener does not know the SID %q (%s): %w", o.set.service, keyService, err)
+		return configdef.Errorf("the listener does not know the SID %q (%s): %w", o.set.service,
+			configdef.Ref(keyService), err)
 	case n == 12514: // it also knows none until the instance that starts has told it
-		return connectors.Retriable(fmt.Errorf("the listener does not know the service %q: the database is still starting, or %s is wrong: %w", o.set.service, keyService, err))
+		return connectors.Retriable(configdef.Errorf("the listener does not know the service %q: the database is still "+
+			"starting, or %s is wrong: %w", o.set.service, configdef.Ref(keyService), err))
 	case n == 0 || slices.Contains(passing, n):
 		return connectors.Retriable(fmt.Errorf("cannot use the server at %s:%d: %w", o.set.host, o.set.port, err))
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -57,10 +58,9 @@ func (c *catalogTable) names() []string {
 func (s *settings) build(c *catalogTable) (*table, error) {
 	for _, name := range append([]string{c.owner, c.name}, c.names()...) {
 		if len(name) > nameMax {
-			return nil, fmt.Errorf(
-				"table %s.%s cannot be captured: LogMiner shows no changes of a table with a name of more than %d characters, such as %s: leave the table out (%s), or rename it or the column", c.owner,
-				c.name, nameMax, name, keyTableExclude,
-			)
+			return nil, configdef.Errorf("table %s.%s cannot be captured: LogMiner shows no changes of a table with a "+
+				"name of more than %d characters, such as %s: leave the table out (%s), or rename it or the column", c.owner,
+				c.name, nameMax, name, configdef.Ref(keyTableExclude))
 		}
 	}
 	t := &table{owner: c.owner, name: c.name, topic: s.shape.Topic(s.prefix, c.owner, c.name), at: map[string]int{}, Table: &record.Table{Database: c.owner, Name: c.name, Envelope: s.envelope}}
@@ -89,12 +89,8 @@ func (s *settings) build(c *catalogTable) (*table, error) {
 	}
 	for _, name := range c.key {
 		if t.at[name] < 0 {
-			return nil, fmt.Errorf(
-				"column %s of table %s is in its key and is invisible: make it visible, or leave the table out (%s)",
-				name,
-				t.id(),
-				keyTableExclude,
-			)
+			return nil, configdef.Errorf("column %s of table %s is in its key and is invisible: make it visible, or leave "+
+				"the table out (%s)", name, t.id(), configdef.Ref(keyTableExclude))
 		}
 		t.Key = append(t.Key, t.at[name])
 	}

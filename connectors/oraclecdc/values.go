@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -77,7 +78,8 @@ var clock = regexp.MustCompile(`^(\d{4}-\d{2}-\d{2})[ T](\d{2}:\d{2}:\d{2})(?:\.
 func datum(c *record.Column, l literal, b *cdc.Batch) (record.Datum, error) {
 	switch {
 	case l.function == unsupported:
-		return record.Datum{}, fmt.Errorf("LogMiner cannot show its value (Unsupported Type): leave the column out (column.exclude.list)")
+		return record.Datum{}, configdef.Errorf("LogMiner cannot show its value (Unsupported Type): leave the column "+
+			"out (%s)", configdef.Ref("column.exclude.list"))
 	case l.null || l.text == "": // which are the same to Oracle
 		return record.Null(), nil
 	}

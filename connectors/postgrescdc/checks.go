@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
@@ -73,7 +74,8 @@ func (s *settings) serverProblems(v *survey) (out cdc.Refusals) {
 			fix = "upgrade to PostgreSQL 17, or copy the slot to standbys by other means and remove " + keySlotFailover
 		}
 		out.Add(connectors.CodeServerSetting, "", "",
-			"Slot %s is not a failover slot although %s is true, so a failover loses it", s.slot, keySlotFailover).
+			"Slot %s is not a failover slot although %s is true, so a "+
+				"failover loses it", s.slot, configdef.Ref(keySlotFailover)).
 			Advise("%s", fix)
 	}
 	return out
@@ -102,7 +104,8 @@ func (s *settings) tableProblems(v *survey, t found) cdc.Refusals {
 		if pub.filter != "" && s.Overrides[t.id.String()] == "" {
 			out.Add(connectors.CodeLogIncomplete, "", "",
 				"Publication %s has a row filter for table %s, so copies lack the other rows", s.publication, t.id).
-				Advise("remove the filter %s, or confirm it with a SELECT for the table in %s", pub.filter, keyOverrides)
+				Advise("remove the filter %s, or confirm it with a SELECT for the table in %s", pub.filter,
+					configdef.Ref(keyOverrides))
 		}
 	}
 	now := v.tables[t.oid]
@@ -112,7 +115,8 @@ func (s *settings) tableProblems(v *survey, t found) cdc.Refusals {
 	if len(now.denied) > 0 && t.readable && reads {
 		out.Add(connectors.CodeMissingPrivilege, "", "",
 			"User %q may not read the columns %s of table %s, so no snapshot can read it", s.user, some(now.denied), t.id).
-			Advise("run GRANT SELECT ON %s TO %s, or exclude the columns in %s", t.id.quoted(), quoteName(s.user), keyColExclude)
+			Advise("run GRANT SELECT ON %s TO %s, or exclude the columns in %s", t.id.quoted(), quoteName(s.user),
+				configdef.Ref(keyColExclude))
 	}
 	if now.deferrable && t.identity == "f" && !now.polled {
 		out.Add(connectors.CodeKeysCollide, "", "",

@@ -149,16 +149,20 @@ func (s *settings) explain(doing string, err error) error {
 		return connectors.Retriable(fmt.Errorf("%s: %w", doing, err))
 	}
 	wrap := func(way string) error { return fmt.Errorf("%s: %s (SQLSTATE %s); %s", doing, pg.Message, pg.Code, way) }
+	lost := func() error {
+		way := s.lostWay(nil)
+		return &slotLostError{configdef.WithMentions(wrap(way.Text), way.Mentions)}
+	}
 	switch {
 	case pg.Code == stateObjectInUse:
 		return connectors.Retriable(wrap(fmt.Sprintf("another connection uses slot %s. If another connector uses the slot, give each connector its own %s. If it is an earlier connection of this source, wait until the server ends it (wal_sender_timeout)", s.slot, keySlot)))
 	case pg.Code == statePrerequisite && (strings.Contains(pg.Message, "can no longer get changes") || strings.Contains(pg.Message, "invalidated")):
-		return &slotLostError{wrap(s.lostWay(nil))}
+		return lost()
 	case pg.Code == stateNotThere && strings.Contains(pg.Message, "publication") && pg.Routine != "PublicationDropTables":
 		return cdc.PositionLost(wrap(fmt.Sprintf("the publication was dropped, or is newer than the slot's position: "+
 			"create it, then drop slot %s", s.slot)))
 	case pg.Code == stateNotThere && strings.Contains(pg.Message, "replication slot"):
-		return &slotLostError{wrap(s.lostWay(nil))}
+		return lost()
 	case pg.Code == stateLimit && strings.Contains(pg.Message, "slots"):
 		return wrap("raise max_replication_slots on the server, or drop unused slots (SELECT * FROM pg_replication_slots WHERE NOT active)")
 	case pg.Code == statePrivilege && pg.Routine == "check_enable_rls": // whatever language the message is in
@@ -202,7 +206,7 @@ func (e *slotLostError) PipelineText() string { return e.err.Error() + cdc.Lefto
 func (e *slotLostError) Unwrap() error        { return cdc.PositionLost(e.err) }
 
 // lostWay says what may be missing behind a place, and the way out.
-func (s *settings) lostWay(p *position) string {
+func (s *settings) lostWay(p *position) configdef.Phrase {
 	what := "changes"
 	if p != nil {
 		what = "changes after " + p.at.String()
@@ -210,8 +214,8 @@ func (s *settings) lostWay(p *position) string {
 			what += " (" + time.UnixMicro(p.timeUS).UTC().Format(time.RFC3339) + ")"
 		}
 	}
-	return fmt.Sprintf("Millrace may have missed %s: drop slot %s if it still exists, or set %s=when_needed",
-		what, s.slot, keySnapshotMode)
+	return configdef.Phrasef("Millrace may have missed %s: drop slot %s if it still exists, or set %s=when_needed",
+		what, s.slot, configdef.Ref(keySnapshotMode))
 }
 
 func (c *conn) close() {

@@ -173,10 +173,9 @@ func (s *stream) probe(ctx context.Context) error {
 		signal(s.doubt)
 		if failures++; failures == watchFailures && len(s.polls.tables()) > 0 {
 			s.findings(checkPolls, connectors.Finding{
-				Code:    connectors.CodeCheckFailed,
-				Message: fmt.Sprintf("Millrace cannot check its tables without replica identity for changes: %v", err),
-				Fix:     "remove the cause; Millrace keeps trying",
-			})
+				Code: connectors.CodeCheckFailed,
+				Fix:  "remove the cause; Millrace keeps trying",
+			}.WithMessage("Millrace cannot check its tables without replica identity for changes: %v", err))
 		}
 	}
 	return ctx.Err()

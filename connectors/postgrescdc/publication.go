@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
@@ -138,7 +139,7 @@ func (s *settings) inspectPublication(
 		problems.Add(connectors.CodeInvalidConfig, keyPublication, s.publication,
 			"Publication %s does not exist", s.publication).
 			Advise("run CREATE PUBLICATION %s FOR TABLE %s, or set %s=filtered", quoteName(s.publication),
-				cmp.Or(some(missing), "…"), keyAutocreate)
+				cmp.Or(some(missing), "…"), configdef.Ref(keyAutocreate))
 	case s.autocreate == "all_tables" && superuser:
 		untold, err := c.query(ctx, "SELECT n.nspname, c.relname FROM pg_class c JOIN pg_namespace n ON n.oid=c.relnamespace WHERE c.relkind='r' AND c.relpersistence='p' "+
 			"AND n.nspname NOT LIKE 'pg\\_%' AND n.nspname<>'information_schema' AND NOT "+told+" ORDER BY 1, 2")
@@ -156,7 +157,7 @@ func (s *settings) inspectPublication(
 			problems.Add(connectors.CodeNoKey, keyAutocreate, s.autocreate,
 				"A publication for all tables would make all UPDATE and DELETE statements fail on %s, which have neither "+
 					"primary key nor replica identity", some(list)).
-				Advise("set %s=filtered, or run ALTER TABLE … REPLICA IDENTITY FULL", keyAutocreate)
+				Advise("set %s=filtered, or run ALTER TABLE … REPLICA IDENTITY FULL", configdef.Ref(keyAutocreate))
 		}
 		var virtual []string
 		for id := range info.generated {
@@ -166,14 +167,15 @@ func (s *settings) inspectPublication(
 		}
 		if slices.Sort(virtual); len(virtual) > 0 {
 			r := s.generatedRefusal(keyAutocreate, s.autocreate, virtual)
-			r.Fix += ". With " + keyAutocreate + "=filtered, the publication has only captured tables"
+			r.Fix += r.Mentions.Sprintf(". With %s=filtered, the publication has only captured tables",
+				configdef.Ref(keyAutocreate))
 			problems = append(problems, r)
 		}
 	case s.autocreate == "all_tables":
 		problems.Add(connectors.CodeMissingPrivilege, keyAutocreate, s.autocreate,
 			"Only a superuser can create a publication for all tables").
 			Advise("ask one to run CREATE PUBLICATION %s FOR ALL TABLES, or set %s=filtered", quoteName(s.publication),
-				keyAutocreate)
+				configdef.Ref(keyAutocreate))
 	case s.autocreate == "filtered" && !info.mayCreate:
 		grants := fmt.Sprintf("run GRANT CREATE ON DATABASE %s TO %s", quoteName(s.db), quoteName(s.user))
 		if slices.ContainsFunc(info.tables, func(t found) bool { return !t.owned }) {
@@ -246,8 +248,10 @@ func (s *settings) refusals(info *serverInfo, tables []found) (problems cdc.Refu
 	if len(lacking) > 0 {
 		problems.Add(connectors.CodeTableNotCaptured, keyPublication, s.publication,
 			"Publication %s lacks %s", s.publication, some(lacking)).
-			Advise("run ALTER PUBLICATION %s ADD TABLE %s, set %s=filtered, or leave the tables out with %s or %s",
-				quoteName(s.publication), some(lacking), keyAutocreate, keyTableExclude, keyTableInclude)
+			Advise(
+				"run ALTER PUBLICATION %s ADD TABLE %s, set %s, or leave the tables out with %s or %s", quoteName(s.publication),
+				some(lacking), configdef.Ref(keyAutocreate+"=filtered"), configdef.Ref(keyTableExclude),
+				configdef.Ref(keyTableInclude))
 	}
 	if len(foreign) > 0 {
 		problems.Add(connectors.CodeMissingPrivilege, keyPublication, s.publication,
@@ -261,13 +265,14 @@ func (s *settings) refusals(info *serverInfo, tables []found) (problems cdc.Refu
 			Advise("ask an owner to run %s, or %s", publicationSQL(s, pub, missing), s.joinOwners())
 	}
 	if len(missed) > 0 {
-		way := fmt.Sprintf("set %s=true", keyViaRoot)
+		way := configdef.Phrasef("set %s=true", configdef.Ref(keyViaRoot))
 		if pub != nil {
-			way = fmt.Sprintf("run ALTER PUBLICATION %s SET (publish_via_partition_root = true)", quoteName(s.publication))
+			way = configdef.Phrasef("run ALTER PUBLICATION %s SET (publish_via_partition_root = true)",
+				quoteName(s.publication))
 		}
 		problems.Add(connectors.CodeTableNotCaptured, s.listed, strings.Join(missed, ","),
 			"The rows of %s are in partitions with their own names, and %s matches none of them, so Millrace would "+
-				"capture nothing", some(missed), s.listed).
+				"capture nothing", some(missed), configdef.Ref(s.listed)).
 			Advise("match the partitions too, or %s", way)
 	}
 	if len(failing) > 0 {
@@ -364,11 +369,15 @@ func (s *settings) publishing(info *serverInfo) (sql string, joined []tableID, e
 	case !drops: // those that are there keep their columns and conditions
 		return "ALTER PUBLICATION " + quoteName(s.publication) + " ADD TABLE " + strings.Join(add, ", "), joined, nil
 	case pub.lists:
-		return "", nil, fmt.Errorf("publication %s has column lists, and it contains tables that Millrace does not capture. With %s=filtered, Millrace would remove the lists and publish hidden columns. Run ALTER PUBLICATION %s DROP TABLE for the extra tables, or set the mode to disabled", s.publication, keyAutocreate, quoteName(s.publication))
+		return "", nil, configdef.Errorf("publication %s has column lists, and it contains tables that Millrace does "+
+			"not capture. With %s=filtered, Millrace would remove the lists and publish hidden columns. Run ALTER "+
+			"PUBLICATION %s DROP TABLE for the extra tables, or set the mode to disabled", s.publication,
+			configdef.Ref(keyAutocreate), quoteName(s.publication))
 	}
 	for _, t := range info.have {
 		if t.filter != "" { // somebody's own work
-			return "", nil, fmt.Errorf("publication %s has row filters, which %s=filtered would remove; set the mode to disabled", s.publication, keyAutocreate)
+			return "", nil, configdef.Errorf("publication %s has row filters, which %s=filtered would remove; set the "+
+				"mode to disabled", s.publication, configdef.Ref(keyAutocreate))
 		}
 	}
 	return "ALTER PUBLICATION " + quoteName(s.publication) + " SET TABLE " + strings.Join(want, ", "), joined, nil

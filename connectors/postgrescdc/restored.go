@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // A server that is restored from a snapshot of its disk keeps its system identifier, its timeline and the slot, and
@@ -51,7 +52,7 @@ func (s *settings) checkNotRestored(ctx context.Context, c *conn, slot *slotInfo
 	unread := last.at > p.commit.at
 	missing := p.commit.timeUS != 0 && p.commit.at >= slot.confirmed && last != p.commit
 	if unread || missing {
-		return &slotLostError{fmt.Errorf("the history of the server at %s has changed, as after a restore from a "+
+		return &slotLostError{configdef.Errorf("the history of the server at %s has changed, as after a restore from a "+
 			"snapshot: its log before %s has other transactions than Millrace has read; %s", s.addr(), end, s.lostWay(p))}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
@@ -97,7 +98,7 @@ func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, cdc.Refus
 	if info.standby = row[2] == "t"; info.standby {
 		problems.Add(connectors.CodeServerSetting, keyHost, s.host,
 			"The server at %s is a standby", s.addr()).
-			Advise("connect to the primary, and name the standby in %s", keyStandbyHost)
+			Advise("connect to the primary, and name the standby in %s", configdef.Ref(keyStandbyHost))
 		return info, problems, nil
 	}
 	if row[1] != "logical" {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
@@ -58,7 +59,7 @@ func (t *source) makeSlot(
 	options := "LOGICAL pgoutput EXPORT_SNAPSHOT"
 	if s.failover || s.prefersFailover && info.version >= failoverSince {
 		if info.version < failoverSince {
-			return 0, fmt.Errorf("%s needs PostgreSQL 17; this server is older", keySlotFailover)
+			return 0, configdef.Errorf("%s needs PostgreSQL 17; this server is older", configdef.Ref(keySlotFailover))
 		}
 		options = "LOGICAL pgoutput (SNAPSHOT 'export', FAILOVER)"
 	}

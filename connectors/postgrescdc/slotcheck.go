@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // slotInfo is what the catalog says of a slot.
@@ -55,12 +56,15 @@ func (c *conn) slot(ctx context.Context, name string) (*slotInfo, error) {
 func (s *settings) lost(slot *slotInfo, p *position) error {
 	switch {
 	case slot == nil:
-		return &slotLostError{fmt.Errorf("the server at %s no longer has slot %s. The slot was dropped, or a standby without the slot was promoted (from PostgreSQL 17 on, standbys keep the slot with %s=true); %s", s.addr(), s.slot, keySlotFailover, s.lostWay(p))}
+		return &slotLostError{configdef.Errorf("the server at %s no longer has slot %s. The slot was dropped, or a "+
+			"standby without the slot was promoted (from PostgreSQL 17 on, standbys keep the slot with %s=true); %s",
+			s.addr(), s.slot, configdef.Ref(keySlotFailover), s.lostWay(p))}
 	case slot.timedOut:
-		return &slotLostError{fmt.Errorf("the server has invalidated slot %s, because nobody has read it within "+
+		return &slotLostError{configdef.Errorf("the server has invalidated slot %s, because nobody has read it within "+
 			"idle_replication_slot_timeout; %s", s.slot, s.lostWay(p))}
 	case slot.status == "lost" || slot.restart == 0:
-		return &slotLostError{fmt.Errorf("the server has invalidated slot %s, because the slot needed more log than max_slot_wal_keep_size allows, and has removed unread log; %s", s.slot, s.lostWay(p))}
+		return &slotLostError{configdef.Errorf("the server has invalidated slot %s, because the slot needed more log "+
+			"than max_slot_wal_keep_size allows, and has removed unread log; %s", s.slot, s.lostWay(p))}
 	}
 	return nil
 }
@@ -85,7 +89,8 @@ func (s *settings) checkSlot(ctx context.Context, p *position) error {
 		return err
 	}
 	if p.system != "" && now.system != p.system {
-		return &slotLostError{fmt.Errorf("the server at %s (system identifier %s) is not the server of the stored offset (%s), so the log positions do not match; %s", s.addr(), now.system, p.system, s.lostWay(p))}
+		return &slotLostError{configdef.Errorf("the server at %s (system identifier %s) is not the server of the "+
+			"stored offset (%s), so the log positions do not match; %s", s.addr(), now.system, p.system, s.lostWay(p))}
 	}
 	if p.timeline != 0 && now.timeline != p.timeline {
 		parted, err := c.parted(ctx, now.timeline, p.timeline)
@@ -93,22 +98,30 @@ func (s *settings) checkSlot(ctx context.Context, p *position) error {
 			return err
 		}
 		if parted == 0 {
-			return &slotLostError{fmt.Errorf("the server at %s is on timeline %d, which does not continue timeline %d of the stored offset. Check whether this is the old primary from before a failover; %s", s.addr(), now.timeline, p.timeline, s.lostWay(p))}
+			return &slotLostError{configdef.Errorf("the server at %s is on timeline %d, which does not continue timeline "+
+				"%d of the stored offset. Check whether this is the old primary from before a failover; %s",
+				s.addr(), now.timeline, p.timeline, s.lostWay(p))}
 		}
 		if read := max(p.last, p.txn); read > parted {
-			return &slotLostError{fmt.Errorf("the server at %s had the log only up to %s when it was promoted, but Millrace has read up to %s: the server lacks changes that Millrace has delivered; %s", s.addr(), parted, read, s.lostWay(p))}
+			return &slotLostError{configdef.Errorf("the server at %s had the log only up to %s when it was promoted, but "+
+				"Millrace has read up to %s: the server lacks changes that Millrace has delivered; %s",
+				s.addr(), parted, read, s.lostWay(p))}
 		}
 		p.at, p.timeline = min(p.at, parted), now.timeline
 	}
 	if slot.confirmed > p.at {
-		return &slotLostError{fmt.Errorf("slot %s is already at %s, but Millrace has only read up to %s: the slot was created again (after a failover?), or another client has read from it; %s", s.slot, slot.confirmed, p.at, s.lostWay(p))}
+		return &slotLostError{configdef.Errorf("slot %s is already at %s, but Millrace has only read up to %s: the "+
+			"slot was created again (after a failover?), or another client has read from it; %s",
+			s.slot, slot.confirmed, p.at, s.lostWay(p))}
 	}
 	row, err := s.insertPosition(ctx, c)
 	if err != nil {
 		return err
 	}
 	if end, err := parseLSN(row[0]); err != nil || end < p.at {
-		return errors.Join(err, &slotLostError{fmt.Errorf("the server's log ends at %s, but Millrace has read up to %s: after a failover the server lacks changes that Millrace has delivered; %s", row[0], p.at, s.lostWay(p))})
+		return errors.Join(err, &slotLostError{configdef.Errorf("the server's log ends at %s, but Millrace has read up "+
+			"to %s: after a failover the server lacks changes that Millrace has delivered; %s",
+			row[0], p.at, s.lostWay(p))})
 	}
 	return s.checkNotRestored(ctx, c, slot, p)
 }

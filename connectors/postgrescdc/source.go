@@ -77,7 +77,8 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	defer c.close()
 	info, general, err := s.inspect(ctx, c)
 	if err != nil {
-		return []configdef.Problem{{Key: keyHost, Value: s.host, Message: fmt.Sprintf("The server at %s does not answer: %v.", s.addr(), err)}}
+		return []configdef.Problem{configdef.Problem{Key: keyHost, Value: s.host}.WithMessage(
+			"The server at %s does not answer: %v.", s.addr(), err)}
 	}
 	refusals, _ := s.refusals(info, info.tables)
 	return append(append(general, refusals...).Problems(), s.replicationProblems(ctx)...)

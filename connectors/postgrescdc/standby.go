@@ -78,10 +78,12 @@ func (s *settings) inspectStandby(ctx context.Context, primary *conn, info *serv
 		return nil, err
 	}
 	var problem, fix string
+	var keys configdef.Mentions
 	switch {
 	case row[0] != origin[0] || row[1] != "t":
 		problem = "is not a standby of " + s.addr()
-		fix = fmt.Sprintf("if it was promoted, make it %s and remove %s", keyHost, keyStandbyHost)
+		fix = keys.Sprintf("if it was promoted, make it %s and remove %s", configdef.Ref(keyHost),
+			configdef.Ref(keyStandbyHost))
 	case c.major() < standbySince:
 		problem, fix = "cannot decode the log as a standby", "upgrade to PostgreSQL 16, or remove "+keyStandbyHost
 	case row[2] != "on":
@@ -100,7 +102,7 @@ func (s *settings) inspectStandby(ctx context.Context, primary *conn, info *serv
 	}
 	return cdc.Refusals{{
 		Code: connectors.CodeServerSetting, Key: keyStandbyHost, Value: s.standby.host,
-		Cause: "The server at " + s.standby.addr() + " " + problem, Fix: fix,
+		Cause: "The server at " + s.standby.addr() + " " + problem, Fix: fix, Mentions: keys,
 	}}, nil
 }
 

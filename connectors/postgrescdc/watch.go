@@ -97,10 +97,9 @@ func (s *stream) watchTables(ctx context.Context) error {
 			signal(s.doubt)
 			if failures++; failures == watchFailures {
 				s.findings(checkWatcher, connectors.Finding{
-					Code:    connectors.CodeCheckFailed,
-					Message: fmt.Sprintf("Millrace cannot check its tables, and may miss changes of them: %v", err),
-					Fix:     "remove the cause; Millrace keeps trying",
-				})
+					Code: connectors.CodeCheckFailed,
+					Fix:  "remove the cause; Millrace keeps trying",
+				}.WithMessage("Millrace cannot check its tables, and may miss changes of them: %v", err))
 			}
 			continue
 		}

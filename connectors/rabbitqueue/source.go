@@ -185,7 +185,8 @@ func (s *source) complete() error {
 		what = fmt.Sprintf("the server deleted messages %d to %d of stream %s before Millrace had read them: raise the stream's limits (x-max-age, x-max-length-bytes)", s.next, at-1, s.name)
 	}
 	if s.v.String(queue.Gap) == queue.GapFail {
-		return fmt.Errorf("%s; with %s=%s the source continues with the existing messages", what, queue.Gap, queue.GapContinue)
+		return configdef.Errorf("%s; with %s=%s the source continues with the existing messages", what,
+			configdef.Ref(queue.Gap), queue.GapContinue)
 	}
 	s.log.Warn("messages of a stream are missing; the connector continues", "stream", s.name, "err", what)
 	s.next = at
@@ -304,7 +305,7 @@ func (s *source) Poll(ctx context.Context) (*connectors.Batch, error) {
 func (s *source) take(b *connectors.Batch, d *amqp.Delivery) error {
 	if at, ok := d.Headers["x-stream-offset"].(int64); ok {
 		if !s.stream {
-			return fmt.Errorf("%s is a stream; set %s=true", s.name, Stream)
+			return configdef.Errorf("%s is a stream; set %s=true", s.name, configdef.Ref(Stream))
 		}
 		if at < s.next { // a stream is sent in chunks, the first of which may begin earlier
 			return nil
@@ -381,7 +382,9 @@ func (s *source) spare(d *amqp.Delivery) error {
 	if left := s.limit - failed; !d.Redelivered || left <= 0 || left > min(reserve, s.limit/2) || (s.limit-back)%2 == 0 {
 		return nil
 	}
-	return fmt.Errorf("queue %s has redelivered the same messages %d times, and deletes them after %d times: fix the cause of the earlier failures, which are in the log, and restart the task. If the queue has another x-delivery-limit, set %s", s.name, failed, s.limit, Limit)
+	return configdef.Errorf("queue %s has redelivered the same messages %d times, and deletes them after %d times: "+
+		"fix the cause of the earlier failures, which are in the log, and restart the task. If the queue has another "+
+		"x-delivery-limit, set %s", s.name, failed, s.limit, configdef.Ref(Limit))
 }
 
 // mark is a short hash of a message's id.

@@ -49,7 +49,7 @@ func dial(ctx context.Context, v configdef.Values) (*redis.Client, error) {
 	db := 0
 	if path := strings.Trim(a.URLs[0].Path, "/"); path != "" {
 		if db, err = strconv.Atoi(path); err != nil {
-			return nil, fmt.Errorf("%s: %q is not a database number", queue.URL, path)
+			return nil, configdef.Errorf("%s: %q is not a database number", configdef.Ref(queue.URL), path)
 		}
 	}
 	c := redis.NewClient(&redis.Options{

@@ -171,7 +171,8 @@ func (s *sink) entry(r *record.Record) (entry, error) {
 	}
 	for _, h := range r.Headers {
 		if h.Key == key || h.Key == value {
-			return e, fmt.Errorf("header %q has the same name as the field for the key or value: set %s and %s to other names", h.Key, KeyField, ValueField)
+			return e, configdef.Errorf("header %q has the same name as the field for the key or value: set %s and %s to "+
+				"other names", h.Key, configdef.Ref(KeyField), configdef.Ref(ValueField))
 		}
 		if err := add(h.Key, h.Value); err != nil {
 			return e, err

@@ -291,7 +291,7 @@ func (s *source) next(ctx context.Context, p *place) (*connectors.Batch, error) 
 		return nil, nil
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = fmt.Errorf("%w (if entries are large, try a lower %s)", err, queue.Batch)
+		err = configdef.Errorf("%w (if entries are large, try a lower %s)", err, configdef.Ref(queue.Batch))
 	}
 	if err != nil {
 		return nil, explain(err)
@@ -344,7 +344,8 @@ func (s *source) complete(p *place, now *redis.XInfoStream) error {
 		what = fmt.Sprintf("%d entries after %s were removed before Millrace had read them: raise the stream's limit (MAXLEN), or delete entries later", lost, p.id)
 	}
 	if s.v.String(queue.Gap) == queue.GapFail {
-		return fmt.Errorf("%s; with %s=%s the source continues with the existing entries", what, queue.Gap, queue.GapContinue)
+		return configdef.Errorf("%s; with %s=%s the source continues with the existing entries", what,
+			configdef.Ref(queue.Gap), queue.GapContinue)
 	}
 	s.lost += lost
 	s.log.Warn("entries of a stream are missing; the connector continues", "stream", p.stream, "lost", lost, "err", what)

@@ -92,10 +92,14 @@ func (e *statusError) Error() string {
 // loginError is a login that the server refuses.
 type loginError struct{ err error }
 
-func (e *loginError) Error() string {
-	return fmt.Sprintf("the server refuses the login: check %s and %s, or %s: %v", keyUser, keyPassword, keyAPIKey, e.err)
+func (e *loginError) describe() configdef.Phrase {
+	return configdef.Phrasef("the server refuses the login: check %s and %s, or %s: %v", configdef.Ref(keyUser),
+		configdef.Ref(keyPassword), configdef.Ref(keyAPIKey), e.err)
 }
-func (e *loginError) Unwrap() error { return e.err }
+
+func (e *loginError) Error() string                { return e.describe().Text }
+func (e *loginError) Mentions() configdef.Mentions { return e.describe().Mentions }
+func (e *loginError) Unwrap() error                { return e.err }
 
 // cause is an error as the servers write it.
 type cause struct {
@@ -155,7 +159,7 @@ func (c *client) send(ctx context.Context, method, path string, body []byte) ([]
 			err = ue.Err
 		}
 		if strings.Contains(err.Error(), "HTTP response to HTTPS client") {
-			return nil, fmt.Errorf("%s does not use TLS: use http:// in %s", base, keyURL)
+			return nil, configdef.Errorf("%s does not use TLS: use http:// in %s", base, configdef.Ref(keyURL))
 		}
 		return nil, connectors.Retriable(fmt.Errorf("%s does not answer: %w", base, err))
 	}

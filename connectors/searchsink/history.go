@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 )
@@ -61,7 +62,8 @@ func (t *task) writeHistory(ctx context.Context) (guilty []error, err error) {
 		p := places[i]
 		if isWideAlias(d.Error) || d.Found && d.Source == nil {
 			return nil, t.blocks(t.pending[p], tables.Errorf(p.index,
-				"%s=%s needs %s to be a single index with _source", tables.TableShape, tables.History, p.index))
+				"%s needs %s to be a single index with _source",
+				configdef.Ref(tables.TableShape+"="+tables.History), p.index))
 		}
 		if !d.Found {
 			continue

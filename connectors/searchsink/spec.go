@@ -174,9 +174,8 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 		return problems
 	}
 	if v.String(keyAPIKey) != "" && v.String(keyUser) != "" {
-		return []configdef.Problem{{
-			Key: keyAPIKey, Value: "[hidden]", Message: fmt.Sprintf("%s cannot be combined with %s.", keyAPIKey, keyUser),
-		}}
+		return []configdef.Problem{configdef.Problem{Key: keyAPIKey, Value: "[hidden]"}.
+			WithMessage("%s cannot be combined with %s.", configdef.Ref(keyAPIKey), configdef.Ref(keyUser))}
 	}
 	c, err := connect(ctx, v)
 	if err == nil {
@@ -190,5 +189,6 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 			key, value = keyAPIKey, "[hidden]"
 		}
 	}
-	return []configdef.Problem{{Key: key, Value: value, Message: fmt.Sprintf("Cannot use the server: %v.", err)}}
+	return []configdef.Problem{configdef.Problem{Key: key, Value: value}.WithMessage("Cannot use the server: %v.",
+		err)}
 }

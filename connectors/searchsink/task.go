@@ -159,8 +159,8 @@ func (t *task) take(ctx context.Context, r *record.Record, version int64, at int
 		key = c.Table.MessageKey
 	}
 	if len(key) == 0 {
-		return tables.NoKey(index, c.Table, fmt.Errorf("table %s.%s has no primary key for the documents' ids: set %s=true "+
-			"to add a document for each record", c.Table.Database, c.Table.Name, keyIgnore))
+		return tables.NoKey(index, c.Table, configdef.Errorf("table %s.%s has no primary key for the documents' ids: "+
+			"set %s=true to add a document for each record", c.Table.Database, c.Table.Name, configdef.Ref(keyIgnore)))
 	}
 	if declared && !t.follower.Rekeys(index, r, c) {
 		if err := t.keyWatch.check(ctx, route{r.Topic, index}, c.Table); err != nil {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -109,12 +110,12 @@ func (t *changeSet) needsKey(c *record.ChangeEvent) error {
 	case c.Table.HasKey():
 		return nil
 	case t.mode != sqldb.DoInsert:
-		return fmt.Errorf("table %s.%s has no primary key, which the sql sink needs "+
-			"(insert.mode=insert also works without one; keyless.enabled=true copies all changes of a stream topic)",
-			c.Table.Database, c.Table.Name)
+		return configdef.Errorf("table %s.%s has no primary key, which the sql sink needs (%s=insert also works "+
+			"without one; keyless.enabled=true copies all changes of a stream topic)", c.Table.Database, c.Table.Name,
+			configdef.Ref("insert.mode"))
 	case c.Op == record.OpDelete || c.Before != nil:
-		return fmt.Errorf("table %s.%s has no primary key, so this %s cannot identify its row: "+
-			"set delete.enabled=false, or give the table a key", c.Table.Database, c.Table.Name, c.Op)
+		return configdef.Errorf("table %s.%s has no primary key, so this %s cannot identify its row: set %s=false, or "+
+			"give the table a key", c.Table.Database, c.Table.Name, c.Op, configdef.Ref("delete.enabled"))
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -184,7 +185,8 @@ func (t *schema) storableDefault(c *record.Column, typ string) (string, error) {
 	case err != nil || value == text || !t.traits.StrictValues || typ == "bytea":
 		return text, err
 	case t.v.String(tables.NULBytes) != "replace":
-		return "", fmt.Errorf("the default has a NUL byte, which the target cannot store: set %s=replace", tables.NULBytes)
+		return "", configdef.Errorf("the default has a NUL byte, which the target cannot store: set %s=replace",
+			configdef.Ref(tables.NULBytes))
 	}
 	t.counts.uncommitted.nulBytes++
 	return value, nil

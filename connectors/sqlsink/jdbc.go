@@ -125,7 +125,8 @@ func jdbcKeys() []configdef.Key {
 				if v == "" || strings.HasSuffix(v, ".DefaultColumnNamingStrategy") || strings.HasSuffix(v, ".DefaultCollectionNamingStrategy") || strings.HasSuffix(v, ".DefaultTableNamingStrategy") {
 					return nil
 				}
-				return fmt.Errorf("the sql sink does not support this key; use fields.whitelist, or the transform ReplaceField")
+				return configdef.Errorf("the sql sink does not support this key; use %s, or the transform ReplaceField",
+					configdef.Ref("fields.whitelist"))
 			},
 		})
 	}

@@ -1,8 +1,6 @@
 package sqlsink
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -121,8 +119,8 @@ func (k *keyer) event(r *record.Record, c *record.ChangeEvent) (*record.ChangeEv
 		return k.picked(c), nil // a tombstone's key is the sink's to judge
 	}
 	if k.mode == "kafka" && !k.inserts && r.Nth > 0 {
-		return nil, errors.New("the message has several rows, and with pk.mode=kafka they would replace each other: " +
-			"set pk.mode=record_key")
+		return nil, configdef.Errorf("the message has several rows, and with %s=kafka they would replace each other: "+
+			"set %s=record_key", configdef.Ref("pk.mode"), configdef.Ref("pk.mode"))
 	}
 	if k.mode == "record_key" && c.Table.Database != "" {
 		k.events[r.Topic] = true
@@ -173,11 +171,13 @@ func (k *keyer) tombstone(r *record.Record) (*record.ChangeEvent, error) {
 		return nil, nil
 	}
 	if len(k.fields) != 1 {
-		return nil, errors.New("the tombstone's key is a plain value: set pk.fields to the name of its column, or set delete.enabled=false")
+		return nil, configdef.Errorf("the tombstone's key is a plain value: set %s to the name of its column, or set "+
+			"%s=false", configdef.Ref("pk.fields"), configdef.Ref("delete.enabled"))
 	}
 	c, d, ok := tables.PlainKey(k.fields[0], r.Key)
 	if !ok {
-		return nil, fmt.Errorf("the tombstone's key is neither text nor an integer, so it cannot be the value of column %s: convert it in a transform, or set delete.enabled=false", k.fields[0])
+		return nil, configdef.Errorf("the tombstone's key is neither text nor an integer, so it cannot be the value of "+
+			"column %s: convert it in a transform, or set %s=false", k.fields[0], configdef.Ref("delete.enabled"))
 	}
 	name := r.Topic[strings.LastIndexByte(r.Topic, '.')+1:]
 	if k.bare == nil || k.bare.Name != name || k.bare.Columns[0].Type != c.Type {
@@ -264,7 +264,8 @@ func (k *keyer) remake(t *record.Table, more []record.Column, topic string) (*re
 			key = append(key, find(c.Name))
 		}
 		if len(key) == 0 {
-			return nil, fmt.Errorf("pk.mode=record_key: the record's key has no fields; for a key that is a plain value, set pk.fields to its column name")
+			return nil, configdef.Errorf("%s=record_key: the record's key has no fields; for a key that is a plain value, "+
+				"set %s to its column name", configdef.Ref("pk.mode"), configdef.Ref("pk.fields"))
 		}
 	case "record_value":
 		if len(named) == 0 {
@@ -277,7 +278,7 @@ func (k *keyer) remake(t *record.Table, more []record.Column, topic string) (*re
 		for _, name := range named {
 			at := find(name)
 			if at < 0 {
-				return nil, fmt.Errorf("pk.fields: the record has no field %q", name)
+				return nil, configdef.Errorf("%s: the record has no field %q", configdef.Ref("pk.fields"), name)
 			}
 			key = append(key, at)
 		}

@@ -153,6 +153,7 @@ func (t *planner) planTarget(ctx context.Context, table connectors.SurveyedTable
 			code, _ := connectors.CodeOf(err)
 			plan.Findings = append(plan.Findings, connectors.Finding{
 				Code: cmp.Or(code, connectors.CodeTableNotWritable), Table: source, Message: configdef.PipelineText(err),
+				Mentions: configdef.MentionsOf(err),
 			})
 		}
 	}

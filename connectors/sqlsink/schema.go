@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -71,7 +72,8 @@ func (t *schema) errNoTable(name string) error {
 	if t.choices.installed != nil {
 		return errNotInstalled(name)
 	}
-	return fmt.Errorf("table %s does not exist at %s: create it, or set schema.evolution=evolve", name, t.connector.Shown())
+	return configdef.Errorf("table %s does not exist at %s: create it, or set %s=evolve", name, t.connector.Shown(),
+		configdef.Ref("schema.evolution"))
 }
 
 // create makes a table with the source's columns and key; where the server does not take it, one whose columns need
@@ -242,9 +244,10 @@ func (t *schema) checkKey(ctx context.Context, tgt *sqldb.Table, keys []sqldb.Fi
 		return t.failure("read indexes of "+tgt.Name, err)
 	}
 	if !there {
-		return fmt.Errorf("table %s has no primary key or unique index on the source's key (%s), which upserts need: create one that is neither partial nor deferrable, or use insert.mode=insert. "+
-			"If the source has changed its primary key, change this table's key (%s) in the same way",
-			tgt.Name, strings.Join(columns, ", "), strings.Join(tgt.Key, ", "))
+		return configdef.Errorf("table %s has no primary key or unique index on the source's key (%s), which upserts "+
+			"need: create one that is neither partial nor deferrable, or use %s=insert. If the source has changed its "+
+			"primary key, change this table's key (%s) in the same way", tgt.Name, strings.Join(columns, ", "),
+			configdef.Ref("insert.mode"), strings.Join(tgt.Key, ", "))
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package sqlsink
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -145,34 +144,35 @@ func ownKeys() []configdef.Key {
 func crossCheck(v configdef.Values) []configdef.Problem {
 	var out []configdef.Problem
 	if v.OK(SSLCert) && v.OK(SSLKey) && (v.String(SSLCert) == "") != (v.String(SSLKey) == "") {
-		out = append(out, configdef.Problem{Key: SSLKey, Value: v.String(SSLKey), Message: "connection.ssl.cert and connection.ssl.key must be set together."})
+		out = append(out, configdef.Problem{Key: SSLKey, Value: v.String(SSLKey)}.WithMessage(
+			"%s and %s must be set together.", configdef.Ref("connection.ssl.cert"), configdef.Ref("connection.ssl.key")))
 	}
 	if mode := v.String(KeyMode); v.OK(KeyMode) && v.OK(InsertMode) && (mode == "none" || mode == "kafka") {
 		if v.Bool(DeleteEnabled) && v.IsSet(DeleteEnabled) {
-			out = append(out, configdef.Problem{Key: DeleteEnabled, Value: "true", Message: "Deletes need a key to find their rows: set pk.mode=record_key, or delete.enabled=false."})
+			out = append(out, configdef.Problem{Key: DeleteEnabled, Value: "true"}.WithMessage(
+				"Deletes need a key to find their rows: set %s=record_key, or %s=false.", configdef.Ref("pk.mode"),
+				configdef.Ref("delete.enabled")))
 		}
 		if m := v.String(InsertMode); m != "insert" && (mode == "none" || m != "upsert") {
-			out = append(out, configdef.Problem{Key: InsertMode, Value: m, Message: "insert.mode=" + m + " needs a key to find rows: set pk.mode=record_key, or insert.mode=insert."})
+			out = append(out, configdef.Problem{Key: InsertMode, Value: m}.WithMessage(
+				"%s=%s needs a key to find rows: set %s=record_key, or %s=insert.", configdef.Ref("insert.mode"), m,
+				configdef.Ref("pk.mode"), configdef.Ref("insert.mode")))
 		}
 	}
 	if v.OK(ConnectionsMax) && v.OK(InsertMode) && v.Int(ConnectionsMax) > 1 && v.String(InsertMode) != "upsert" {
-		out = append(out, configdef.Problem{
-			Key: ConnectionsMax, Value: v.Given()[ConnectionsMax],
-			Message: "Several connections need insert.mode=upsert: set it, or remove " + ConnectionsMax + ".",
-		})
+		out = append(out, configdef.Problem{Key: ConnectionsMax, Value: v.Given()[ConnectionsMax]}.
+			WithMessage("Several connections need %s=upsert: set it, or remove %s.", configdef.Ref("insert.mode"),
+				configdef.Ref(ConnectionsMax)))
 	}
 	if v.OK(tables.TableShape) && v.OK(InsertMode) && v.String(tables.TableShape) != string(tables.Mirror) &&
 		v.String(InsertMode) != "upsert" {
-		out = append(out, configdef.Problem{
-			Key: tables.TableShape, Value: v.String(tables.TableShape), Message: "This shape needs insert.mode=upsert.",
-		})
+		out = append(out, configdef.Problem{Key: tables.TableShape, Value: v.String(tables.TableShape)}.
+			WithMessage("This shape needs %s=upsert.", configdef.Ref("insert.mode")))
 	}
 	for _, key := range []string{AutoCreate, AutoEvolve} {
 		if v.IsSet(Evolution) && v.IsSet(key) {
-			out = append(out, configdef.Problem{
-				Key: key, Value: v.Given()[key],
-				Message: fmt.Sprintf("%s and %s have the same meaning: remove one of them.", key, Evolution),
-			})
+			out = append(out, configdef.Problem{Key: key, Value: v.Given()[key]}.
+				WithMessage("%s and %s have the same meaning: remove one of them.", key, configdef.Ref(Evolution)))
 		}
 	}
 	return out
@@ -223,7 +223,7 @@ func address(v configdef.Values) (sqldb.Dialect, sqldb.Connector, error) {
 		ZeroNull: v.String(ZeroDates) == "null",
 	})
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", URL, err)
+		return nil, nil, configdef.Errorf("%s: %w", configdef.Ref(URL), err)
 	}
 	return d, c, nil
 }

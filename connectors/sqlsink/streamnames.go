@@ -64,8 +64,9 @@ func (t *tableNamer) adaptTable(name string, src *record.Table, dialect string) 
 		}
 	}
 	if !out.HasKey() && (f.Shape != tables.Mirror || !f.Keyless && t.mode != sqldb.DoInsert) {
-		return nil, tables.Errorf(name, "table %s.%s has no key: set keyless.mode=reload in the source, or %s=true in "+
-			"a sink with %s=mirror", src.Database, src.Name, tables.KeylessEnabled, tables.TableShape)
+		return nil, tables.Errorf(name, "table %s.%s has no key: set %s in the source, or %s in a sink with %s",
+			src.Database, src.Name, configdef.Ref("keyless.mode=reload"), configdef.Ref(tables.KeylessEnabled+"=true"),
+			configdef.Ref(tables.TableShape+"=mirror"))
 	}
 	for i := range out.Columns {
 		c := &out.Columns[i]

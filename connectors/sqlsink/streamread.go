@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -380,8 +381,8 @@ func (s *streamReader) truncateCopy(ctx context.Context, r *record.Record, c *re
 	name := s.names.streamName(c.Table, r.Topic)
 	copies := s.follower.StatesOf(name)
 	if !s.following.Truncate || len(copies) != 1 {
-		return fmt.Errorf("table %s.%s was truncated at the source: set %s=true in the sink, and skipped.operations=t "+
-			"in the source", c.Table.Database, c.Table.Name, TruncateEnabled)
+		return configdef.Errorf("table %s.%s was truncated at the source: set %s=true in the sink, and %s=t in the "+
+			"source", c.Table.Database, c.Table.Name, configdef.Ref(TruncateEnabled), configdef.Ref("skipped.operations"))
 	}
 	if err := s.drain(ctx); err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -223,10 +224,10 @@ func (t *streamTarget) defineCascades(ctx context.Context, s *follow.State, d fo
 		lacks := slices.ContainsFunc(fk.Columns, func(name string) bool { return columnAt(d.Table, name) < 0 })
 		if lacks || t.following.Shape != tables.Mirror || t.following.Merge {
 			own.Hazards = append(own.Hazards, connectors.Finding{
-				Code: connectors.CodeCascadeNotFollowed, Table: s.Name, Fix: "set cascade.mode=reload in the source",
+				Code: connectors.CodeCascadeNotFollowed, Table: s.Name,
 				Message: fmt.Sprintf("Table %s misses the changes that its foreign key %s makes, because it is not a "+
 					"plain mirror of its source", s.Target, fk.Name),
-			})
+			}.WithFix("set %s=reload in the source", configdef.Ref("cascade.mode")))
 			continue
 		}
 		if own.Cascades = append(own.Cascades, fk); t.policy.Evolve {

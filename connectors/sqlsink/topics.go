@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -138,8 +139,8 @@ func (t *topicSink) take(ctx context.Context, r *record.Record, index int) error
 // truncated: what was there before, and what came before in this batch, is gone.
 func (t *topicSink) truncated(ctx context.Context, c *record.ChangeEvent, name string, index int) error {
 	if !t.v.Bool(TruncateEnabled) {
-		return fmt.Errorf("table %s.%s was truncated at the source: set truncate.enabled=true to truncate the target too, "+
-			"or truncate it yourself and skip the record", c.Table.Database, c.Table.Name)
+		return configdef.Errorf("table %s.%s was truncated at the source: set %s=true to truncate the target too, or "+
+			"truncate it yourself and skip the record", c.Table.Database, c.Table.Name, configdef.Ref("truncate.enabled"))
 	}
 	p := t.changes.pending[name]
 	if p == nil {

@@ -100,7 +100,8 @@ func checkJoin(v configdef.Values) []configdef.Problem {
 	}
 	table, into := v.String(AggregateTable), v.String(AggregateInto)
 	if (table == "") != (len(v.List(AggregateBy)) == 0) {
-		problems = append(problems, invalid(AggregateTable, table, "a sum needs both aggregate.table and aggregate.by"))
+		cause := configdef.Errorf("a sum needs both %s and %s", configdef.Ref(AggregateTable), configdef.Ref(AggregateBy))
+		problems = append(problems, configdef.InvalidBecause(AggregateTable, table, cause))
 	}
 	if table != "" && (into == "" || strings.HasSuffix("."+table, "."+into)) {
 		problems = append(problems, invalid(AggregateInto, into, "the results need a table of their own"))

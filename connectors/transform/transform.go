@@ -376,7 +376,8 @@ func tlsFiles(v configdef.Values) (out []configdef.Problem) {
 	if !v.Bool(TLS) {
 		for _, k := range []string{TLSCA, TLSCert, TLSKey} {
 			if v.String(k) != "" {
-				out = append(out, configdef.Invalid(k, v.String(k), "it has no effect without "+TLS+"=true"))
+				out = append(out, configdef.InvalidBecause(k, v.String(k), configdef.Errorf("it has no effect without %s=true",
+					configdef.Ref(TLS))))
 			}
 		}
 		return out

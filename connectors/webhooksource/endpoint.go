@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/endpoint"
 )
 
@@ -23,10 +24,9 @@ func warnOfNoLogin(a *connectors.Address, config map[string]string) ([]connector
 	if a.User != "" || !endpoint.HasDefault(config, AuthType, "none") || config[Secret]+config[ClientCA] != "" {
 		return nil, nil
 	}
-	return []connectors.Finding{{
+	return []connectors.Finding{connectors.Finding{
 		Code: connectors.CodeServerSetting, Message: "Anybody who reaches the webhook's port can write rows.",
-		Fix: "Add user:password@ to the URL, or set " + Secret + ".",
-	}}, nil
+	}.WithFix("Add user:password@ to the URL, or set %s.", configdef.Ref(Secret))}, nil
 }
 
 func pipelineConfig(r connectors.SourceRequest) map[string]string {

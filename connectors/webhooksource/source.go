@@ -117,7 +117,7 @@ func (s *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	var lc net.ListenConfig
 	l, err := lc.Listen(ctx, "tcp", v.String(Listen))
 	if err != nil {
-		err = fmt.Errorf("%s: %w", Listen, err)
+		err = configdef.Errorf("%s: %w", configdef.Ref(Listen), err)
 		if errors.Is(err, os.ErrPermission) {
 			return err
 		}
@@ -145,7 +145,7 @@ func tlsOf(v configdef.Values) (*tls.Config, error) {
 	}
 	pair, err := tls.LoadX509KeyPair(v.String(Cert), v.String(CertKey))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", Cert, err)
+		return nil, configdef.Errorf("%s: %w", configdef.Ref(Cert), err)
 	}
 	c := &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
 	if v.String(ClientCA) == "" {
@@ -153,11 +153,11 @@ func tlsOf(v configdef.Values) (*tls.Config, error) {
 	}
 	b, err := os.ReadFile(v.String(ClientCA))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", ClientCA, err)
+		return nil, configdef.Errorf("%s: %w", configdef.Ref(ClientCA), err)
 	}
 	c.ClientAuth, c.ClientCAs = tls.RequireAndVerifyClientCert, x509.NewCertPool()
 	if !c.ClientCAs.AppendCertsFromPEM(b) {
-		return nil, fmt.Errorf("%s: %s contains no PEM certificate", ClientCA, v.String(ClientCA))
+		return nil, configdef.Errorf("%s: %s contains no PEM certificate", configdef.Ref(ClientCA), v.String(ClientCA))
 	}
 	return c, nil
 }
@@ -317,7 +317,7 @@ func (s *source) recordsOf(body []byte, q *http.Request) ([]record.Record, error
 		}
 		key, err := webclient.Point(item, s.set.recordKey)
 		if err != nil {
-			return nil, fmt.Errorf("record %d: %w (%s)", i, err, RecordKey)
+			return nil, configdef.Errorf("record %d: %w (%s)", i, err, configdef.Ref(RecordKey))
 		}
 		if text, ok := webclient.Text(key); ok {
 			r.Key = text

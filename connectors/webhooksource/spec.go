@@ -3,7 +3,6 @@ package webhooksource
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"strconv"
@@ -175,7 +174,7 @@ func together(v configdef.Values) []configdef.Problem {
 	var out []configdef.Problem
 	need := func(key string, missing bool, whose string) {
 		if v.OK(key) && missing {
-			out = append(out, configdef.Problem{Key: key, Message: fmt.Sprintf("%s needs %s.", whose, key)})
+			out = append(out, configdef.Problem{Key: key}.WithMessage("%s needs %s.", whose, configdef.Ref(key)))
 		}
 	}
 	if v.OK(AuthType) {

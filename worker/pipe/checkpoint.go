@@ -3,12 +3,12 @@ package pipe
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
@@ -252,8 +252,9 @@ func (b *contractBook) refuse(ctx context.Context, held *Outcome) (*Outcome, err
 	case b.rules.IsRemoved(held.table):
 		return &Outcome{Action: Drop, Bypassed: true}, nil
 	case d.Pipeline == "":
-		return nil, fmt.Errorf("the step stops at table %s: %s. Change the step to cover the new name. If that hides "+
-			"nothing from it, add it to function.renames.accepted, as TABLE or TABLE.COLUMN", held.table, held.Reason)
+		return nil, configdef.Errorf("the step stops at table %s: %s. Change the step to cover the new name. If that "+
+			"hides nothing from it, add it to %s, as TABLE or TABLE.COLUMN", held.table, held.Reason,
+			configdef.Ref("function.renames.accepted"))
 	case d.Settings.Dead.TolerateAll && b.isStored():
 		// The task would lose the whole table, or put its rows into the dead letter queue.
 		if err := b.save(ctx); err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/contracts"
@@ -92,7 +93,8 @@ func OpenParking(ctx context.Context, d *runner.Deps, admin *kafka.Admin, topics
 		return nil, fmt.Errorf("cannot read the changes that wait for a step: %w", err)
 	}
 	if len(p.log.Tables) > 0 && d.Tasks > 1 {
-		return nil, errors.New("changes wait for a step, which needs a single task: set tasks.max=1 until they have passed")
+		return nil, configdef.Errorf("changes wait for a step, which needs a single task: set %s=1 until they have "+
+			"passed", configdef.Ref("tasks.max"))
 	}
 	if p.accepts {
 		d.Settings.StepRetry = runner.StepPatience

@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/keyed"
@@ -568,7 +569,8 @@ func (l *loop) add(ctx context.Context, r *result, b *batch) error {
 					x.Topic = l.opts.Output
 				}
 				if !l.crew.routes[x.Topic] {
-					return fmt.Errorf("the function routed record %s-%d@%d to topic %q, which is not in transform.routes", m.Topic, m.Partition, m.Offset, x.Topic)
+					return configdef.Errorf("the function routed record %s-%d@%d to topic %q, which is not in %s", m.Topic,
+						m.Partition, m.Offset, x.Topic, configdef.Ref("transform.routes"))
 				}
 				if x.TimestampMS == 0 {
 					x.TimestampMS = m.TimestampMS

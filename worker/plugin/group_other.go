@@ -3,9 +3,10 @@
 package plugin
 
 import (
-	"errors"
 	"os/exec"
 	"syscall"
+
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // ownGroup puts the command into a process group of its own. Only Linux can also tie its life to the worker's; elsewhere the function
@@ -14,7 +15,8 @@ func ownGroup(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: t
 
 func yield(*exec.Cmd) bool { return true }
 
-var errLinux = errors.New("function.user, function.cpu.max, function.files.max and function.processes.max only work on Linux")
+var errLinux = configdef.Errorf("function.user, function.cpu.max, %s and %s only work on Linux",
+	configdef.Ref("function.files.max"), configdef.Ref("function.processes.max"))
 
 func asUser(*exec.Cmd, *identity) error { return errLinux }
 

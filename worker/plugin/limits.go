@@ -1,13 +1,14 @@
 package plugin
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/user"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // Limits bound what a process and those that it starts may take. Zero values bound nothing.
@@ -33,7 +34,8 @@ type identity struct {
 }
 
 // errNotRoot: the node may not run processes as somebody else.
-var errNotRoot = errors.New("only a node that runs as root can run functions as another user; start it as root, or remove function.user")
+var errNotRoot = configdef.Errorf("only a node that runs as root can run functions as another user; start it as "+
+	"root, or remove %s", configdef.Ref("function.user"))
 
 // resolve looks the user up; nil: the process runs as the node does.
 func (l Limits) resolve() (*identity, error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/kafka/ledger"
 	"github.com/millrace/millrace/internal/telemetry/delay"
@@ -130,7 +131,9 @@ func (l *loop) sendLast(ctx context.Context, msgs []kafka.Message, to []ledger.P
 // tooLarge adds the way out to the broker's refusal.
 func tooLarge(err error) error {
 	if errors.Is(err, kafka.ErrTooLarge) {
-		return fmt.Errorf("%w: a message is larger than its topic allows: raise the topic's max.message.bytes (topic.creation.default.max.message.bytes for new topics), or leave out the large column", err)
+		return configdef.Errorf("%w: a message is larger than its topic allows: raise the topic's max.message.bytes "+
+			"(%s for new topics), or leave out the large column", err,
+			configdef.Ref("topic.creation.default.max.message.bytes"))
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/contracts"
@@ -154,8 +155,8 @@ func (l *loop) reportOversized() {
 			Code: connectors.CodeRowTooLarge, Table: table,
 			Message: fmt.Sprintf("The row (%s) of table %s is too large for topic %s: column %s has %d bytes. The targets "+
 				"lack this change, and all other rows continue", row.Key, table, l.stream.topic, row.Column, row.Bytes),
-			Fix: "shorten the value, delete the row, or leave the column out with column.exclude.list",
-		}
+		}.WithFix("shorten the value, delete the row, or leave the column out with %s",
+			configdef.Ref("column.exclude.list"))
 		if row.NeedsReload {
 			f.Action, f.Fix = connectors.ActionReload, "shorten or delete this and any other such value of the table"
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/kafka/ledger"
@@ -69,8 +70,9 @@ func (o *offsets) lost(ctx context.Context) error {
 	if file := o.booked(ctx, math.MaxUint64); file != "" {
 		goOn = "continue at the old position, if the source still has it: " + set + ", with " + file + " in the file"
 	}
-	err := fmt.Errorf("topic %s has no offset of this source, although the source has stored some: the topic was "+
-		"deleted or emptied, or the source now uses another one (offsets.storage.topic)", o.OffsetsTopic)
+	err := configdef.Errorf("topic %s has no offset of this source, although the source has stored some: the topic "+
+		"was deleted or emptied, or the source now uses another one (%s)", o.OffsetsTopic,
+		configdef.Ref("offsets.storage.topic"))
 	return o.Stranded(err, connectors.CodePositionLost, fmt.Sprintf("Stop the connector, and either %s, or start again "+
 		"from the beginning (%s). In the second case, rows that were deleted at the source in the meantime stay in the "+
 		"copies; %s --sink SINK --repair deletes them",

@@ -2,7 +2,6 @@ package transform
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -86,7 +85,7 @@ func (*expression) TakesSamples() bool { return true }
 func (e *expression) TakesDrafts() bool { return e.changes != nil }
 
 // errSlow: a record took too long.
-var errSlow = errors.New("the mapping takes longer than function.batch.timeout.ms")
+var errSlow = configdef.Errorf("the mapping takes longer than %s", configdef.Ref("function.batch.timeout.ms"))
 
 // Apply implements pipe.Function.
 func (e *expression) Apply(ctx context.Context, records []kafka.Fetched) ([]pipe.Outcome, error) {

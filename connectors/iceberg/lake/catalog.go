@@ -16,6 +16,8 @@ import (
 	"github.com/apache/iceberg-go/catalog/rest"
 	"github.com/apache/iceberg-go/io"
 	"github.com/apache/iceberg-go/table"
+
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // Catalog knows where tables are. It is safe for concurrent use.
@@ -137,7 +139,8 @@ const EncryptionKey = "encryption.key-id"
 // LoadTable implements catalog.Catalog.
 func (c *Catalog) LoadTable(ctx context.Context, ident table.Identifier) (*table.Table, error) {
 	if kind := c.CatalogType(); (kind == catalog.Hive || kind == catalog.Glue) && len(ident) != 2 {
-		return nil, lastingError{fmt.Errorf("names in a %s catalog must be database.table: change table.name.format", kind)}
+		return nil, lastingError{configdef.Errorf("names in a %s catalog must be database.table: change %s", kind,
+			configdef.Ref("table.name.format"))}
 	}
 	tbl, err := c.Catalog.LoadTable(ctx, ident)
 	if err != nil && strings.Contains(err.Error(), "invalid table name") { // SeaweedFS sends it with status 500

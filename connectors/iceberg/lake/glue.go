@@ -13,6 +13,8 @@ import (
 	"github.com/apache/iceberg-go/catalog"
 	"github.com/apache/iceberg-go/io"
 	"github.com/apache/iceberg-go/table"
+
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 // glueCatalog implements the calls of catalog.Catalog that the sink makes, on AWS Glue. Its commit
@@ -108,7 +110,8 @@ func (c *glueCatalog) CreateTable(
 		return nil, err
 	}
 	if folder == "" && c.props["warehouse"] == "" {
-		return nil, lastingError{fmt.Errorf("database %s has no location: set iceberg.catalog.warehouse", ident[0])}
+		return nil, lastingError{configdef.Errorf("database %s has no location: set %s", ident[0],
+			configdef.Ref("iceberg.catalog.warehouse"))}
 	}
 	folder = cmp.Or(folder, strings.TrimRight(c.props["warehouse"], "/")+"/"+ident[0]+".db")
 	meta, file, err := writeFirstMetadata(ctx, c.props, folder, ident[1], schema, opts)

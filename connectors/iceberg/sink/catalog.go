@@ -57,7 +57,7 @@ func checkCatalog(v configdef.Values) (out []configdef.Problem) {
 	}
 	for _, c := range complaints(v) {
 		if c.Refused {
-			out = append(out, configdef.Problem{Key: c.key, Message: c.Property + " " + c.Reason + "."})
+			out = append(out, configdef.Problem{Key: c.key, Message: c.Property + " " + c.Reason + ".", Mentions: c.mentions})
 		}
 	}
 	return out
@@ -70,17 +70,22 @@ const hadoopPrefix = "iceberg.hadoop."
 type complaint struct {
 	lake.Complaint
 	key string
+	// mentions has the key that Property names.
+	mentions configdef.Mentions
 }
 
 // complaints returns the keys that the sink passes through and that do not work.
 func complaints(v configdef.Values) (out []complaint) {
 	for _, c := range lake.CheckProperties(catalogOf(v)) {
 		key, name := catalogPrefix+c.Property, catalogPrefix+c.Property
+		var mentions configdef.Mentions
 		if _, given := v.Given()[key]; !given {
-			key, name = CatalogURI, "The parameter "+strings.TrimPrefix(c.Property, "jdbc.")+" of "+CatalogURI
+			key = CatalogURI
+			name = mentions.Sprintf("The parameter %s of %s", strings.TrimPrefix(c.Property, "jdbc."),
+				configdef.Ref(CatalogURI))
 		}
 		c.Property = name
-		out = append(out, complaint{c, key})
+		out = append(out, complaint{c, key, mentions})
 	}
 	for _, key := range slices.Sorted(maps.Keys(v.Given())) {
 		c := lake.Complaint{Property: key}
@@ -95,7 +100,7 @@ func complaints(v configdef.Values) (out []complaint) {
 		default:
 			continue
 		}
-		out = append(out, complaint{c, key})
+		out = append(out, complaint{Complaint: c, key: key})
 	}
 	return out
 }
@@ -112,8 +117,7 @@ func (t *task) reportConfig() {
 		findings = append(findings, connectors.Finding{
 			Code:    connectors.CodeInvalidConfig,
 			Message: fmt.Sprintf("other readers cannot find the tables' files, because the path %q needs escapes", folder),
-			Fix:     "set " + Warehouse + " to a path of ASCII letters and digits",
-		})
+		}.WithFix("set %s to a path of ASCII letters and digits", configdef.Ref(Warehouse)))
 	}
 	t.tc.SetFindings("config", findings...)
 }
@@ -153,5 +157,5 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	case "glue":
 		key = CatalogType
 	}
-	return []configdef.Problem{configdef.Unusable(key, "", err.Error())}
+	return []configdef.Problem{configdef.UnusableBecause(key, "", err)}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/apache/iceberg-go"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/iceberg/lake"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
@@ -112,8 +113,8 @@ func (t *task) checkLayout(p *connectors.TargetPlan, src *record.Table, columns 
 	}
 	for _, name := range lake.PartitionColumns(t.v.String(Partitions)) {
 		if !slices.ContainsFunc(src.Columns, func(c record.Column) bool { return strings.EqualFold(c.Name, name) }) {
-			return fmt.Errorf("it lacks column %q, and %s applies to all tables: use %s",
-				name, Partitions, tables.PartitionBy)
+			return configdef.Errorf("it lacks column %q, and %s applies to all tables: use %s", name, Partitions,
+				configdef.Ref(tables.PartitionBy))
 		}
 	}
 	return nil

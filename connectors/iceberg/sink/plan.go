@@ -10,6 +10,7 @@ import (
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/table"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/iceberg/lake"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -129,10 +130,11 @@ func (tgt *target) useKey(ctx context.Context, t *task, p *plan, key []int) erro
 	case len(key) == 0 && tgt.KeyIsSet():
 		return nil // rows without a key are appended, and other rows keep their key
 	case len(names) < len(key):
-		return fmt.Errorf("table %s lacks a column of the source's primary key: add it, or write to another table (%s)", tgt.name, TableFormat)
+		return configdef.Errorf("table %s lacks a column of the source's primary key: add it, or write to another "+
+			"table (%s)", tgt.name, configdef.Ref(TableFormat))
 	case len(tgt.Schema().IdentifierFieldIDs) > 0 && len(key) > 0 && !tgt.isIdentifier(names):
-		return fmt.Errorf("the identifier fields of table %s differ from the source's primary key (%s): write to another table (%s)",
-			tgt.name, strings.Join(names, ", "), TableFormat)
+		return configdef.Errorf("the identifier fields of table %s differ from the source's primary key (%s): write to "+
+			"another table (%s)", tgt.name, strings.Join(names, ", "), configdef.Ref(TableFormat))
 	}
 	if !tgt.HasKey(names) {
 		clear(tgt.plans)

@@ -4,7 +4,6 @@ package bucket
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -92,10 +91,8 @@ func checkURL(text string) error {
 // Check judges keys that need each other.
 func Check(v configdef.Values) []configdef.Problem {
 	if v.OK(AccessKey) && v.OK(SecretKey) && (v.String(AccessKey) == "") != (v.String(SecretKey) == "") {
-		return []configdef.Problem{{
-			Key:     SecretKey,
-			Message: fmt.Sprintf("%s and %s must be set together.", AccessKey, SecretKey),
-		}}
+		return []configdef.Problem{configdef.Problem{Key: SecretKey}.
+			WithMessage("%s and %s must be set together.", configdef.Ref(AccessKey), configdef.Ref(SecretKey))}
 	}
 	return nil
 }
@@ -124,7 +121,7 @@ func Open(v configdef.Values, location string) (*Bucket, error) {
 	if text := v.String(URL); text != "" {
 		u, err := url.Parse(text)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", URL, err)
+			return nil, configdef.Errorf("%s: %w", configdef.Ref(URL), err)
 		}
 		host, secure = u.Host, u.Scheme == "https"
 	}
@@ -161,7 +158,8 @@ func (b *Bucket) Close() {
 func (b *Bucket) Look(ctx context.Context) error {
 	_, err := b.firstKey(ctx, b.Prefix)
 	if Is(err, minio.NoSuchBucket) {
-		return fmt.Errorf("bucket %q does not exist, or the login of %s has no access to it", b.Name, AccessKey)
+		return configdef.Errorf("bucket %q does not exist, or the login of %s has no access to it", b.Name,
+			configdef.Ref(AccessKey))
 	}
 	return Explain(err)
 }
@@ -191,7 +189,7 @@ func Problem(v configdef.Values, location string, err error) []configdef.Problem
 	if v.String(URL) != "" && minio.ToErrorResponse(err).StatusCode == 0 && connectors.IsRetriable(err) {
 		key = URL
 	}
-	return []configdef.Problem{configdef.Invalid(key, v.String(key), err.Error())}
+	return []configdef.Problem{configdef.InvalidBecause(key, v.String(key), err)}
 }
 
 // Explain marks what may pass by itself, and says what to do where the server's words do not.
@@ -205,7 +203,8 @@ func Explain(err error) error {
 		r.Code == "SlowDown", r.Code == "RequestTimeout", r.Code == "OperationAborted", r.Code == "ConditionalRequestConflict":
 		return connectors.Retriable(err)
 	case r.StatusCode == http.StatusForbidden:
-		return fmt.Errorf("%w (check %s, and that the login may list, read, write and delete here)", err, AccessKey)
+		return configdef.Errorf("%w (check %s, and that the login may list, read, write and delete here)", err,
+			configdef.Ref(AccessKey))
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -55,7 +56,7 @@ func (o *Options) Beat(b *Batch, run func(sql string) error) error {
 	}
 	if o.BeatQuery != "" {
 		if err := run(o.BeatQuery); err != nil && !connectors.IsRetriable(err) {
-			return fmt.Errorf("%s: %w", KeyBeatQuery, err)
+			return configdef.Errorf("%s: %w", configdef.Ref(KeyBeatQuery), err)
 		}
 	}
 	b.Records = append(b.Records, Beat(o.BeatTopic, o.Prefix))

@@ -1,11 +1,11 @@
 package cdc
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -41,8 +41,9 @@ func (x Extension) Table(t *record.Table) (*record.Table, error) {
 	out.Columns, out.Key, out.MessageKey = slices.Clone(t.Columns), nil, nil
 	for _, a := range added {
 		if slices.ContainsFunc(t.Columns, func(c record.Column) bool { return strings.EqualFold(c.Name, a.Name) }) {
-			return nil, fmt.Errorf("cannot add column %s to table %s.%s, which has a column of that name; "+
-				"exclude that column, or change %s or %s", a.Name, t.Database, t.Name, KeyShard, KeyKeyless)
+			return nil, configdef.Errorf("cannot add column %s to table %s.%s, which has a column of that name; exclude "+
+				"that column, or change %s or %s", a.Name, t.Database, t.Name, configdef.Ref(KeyShard),
+				configdef.Ref(KeyKeyless))
 		}
 		c := record.ParseMySQLType(a.Type)
 		c.Name, c.Nullable = a.Name, false

@@ -280,7 +280,7 @@ func (s *Shaping) MessageKey(t *record.Table, unique []string) ([]int, error) {
 			return nil, nil // a column of the index is not captured
 		}
 		if at < 0 {
-			return nil, fmt.Errorf("%s: table %s has no captured column %s", KeyKeyColumns, id, n)
+			return nil, configdef.Errorf("%s: table %s has no captured column %s", configdef.Ref(KeyKeyColumns), id, n)
 		}
 		out = append(out, at)
 	}

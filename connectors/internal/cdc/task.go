@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
 
@@ -27,7 +28,8 @@ func Guard(f func() error) func() error {
 }
 
 // ErrComplete is what a goroutine of a Task ends with when all is done that there was to do. The task then rests until it is closed.
-var ErrComplete = errors.New("the initial snapshot is complete, and snapshot.mode=initial_only reads nothing else")
+var ErrComplete = configdef.Errorf("the initial snapshot is complete, and %s=initial_only reads nothing else",
+	configdef.Ref("snapshot.mode"))
 
 // Task is a source's goroutines, and the batches that they make.
 type Task struct {

@@ -53,6 +53,11 @@ type FileError struct {
 }
 
 func (e *FileError) Error() string { return e.Key + ": " + e.Err.Error() }
+
+// Mentions returns the place of the key in the error's text.
+func (e *FileError) Mentions() configdef.Mentions {
+	return configdef.Phrasef("%s: %v", configdef.Ref(e.Key), e.Err).Mentions
+}
 func (e *FileError) Unwrap() error { return e.Err }
 
 // Database is Files for the server of a database; mode is a word of connectors.Database.SSLMode. nil: no TLS.

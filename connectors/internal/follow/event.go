@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -247,11 +248,14 @@ func (e *event) hasSameSource(o *State) bool {
 	return strings.HasPrefix(o.ID, e.Connector+"/")
 }
 
+// merges is a result of strangers. States store only its text.
+var merges = configdef.Phrasef("%s lets other tables write to it", configdef.Ref(tables.Merge+"=true"))
+
 // strangers returns why tables without a state may write to the target, or "".
 func (e *event) strangers() string {
 	switch {
 	case e.f.Merge && (!e.Stream || e.f.Shard == ""):
-		return tables.Merge + "=true lets other tables write to it"
+		return merges.Text
 	case !e.Stream && e.f.fixedName(cmp.Or(e.table, e.s.Target)):
 		return "the sink's config lets other topics write to the same table"
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -115,7 +116,8 @@ func (f *Follower) FollowTable(
 	}
 	return &connectors.Finding{
 		Code: connectors.CodeEventNotApplied, Table: te.Name, Fix: "remove the cause",
-		Message: fmt.Sprintf("The sink cannot apply the event %s of table %s: %v", te.Kind, te.Name, err),
+		Mentions: configdef.MentionsOf(err),
+		Message:  fmt.Sprintf("The sink cannot apply the event %s of table %s: %v", te.Kind, te.Name, err),
 	}, nil
 }
 

@@ -107,8 +107,7 @@ func (f *Follower) ConfirmTarget(ctx context.Context, now bool) error {
 	if m.failed { // the sink's writes may work all the same
 		failures = append(failures, connectors.Finding{
 			Code: connectors.CodeCheckFailed, Fix: "correct the cause; the sink repeats the check by itself",
-			Message: "The sink cannot check whether the target was restored or emptied: " + err.Error(),
-		})
+		}.WithMessage("The sink cannot check whether the target was restored or emptied: %v", err))
 	}
 	f.tc.SetFindings("marks of the target", failures...)
 	return f.saveMarks(ctx)

@@ -3,7 +3,6 @@ package follow
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/millrace/millrace/connectors"
@@ -13,10 +12,12 @@ import (
 )
 
 // ErrNoTable is the error of a plan whose table the sink may not create.
-var ErrNoTable = errors.New("the target does not exist: create it, or set schema.evolution=evolve")
+var ErrNoTable = configdef.Errorf("the target does not exist: create it, or set %s=evolve",
+	configdef.Ref("schema.evolution"))
 
 // ErrNoKey is the error of a table whose rows the sink cannot identify.
-var ErrNoKey = errors.New("the table has no primary key: add one, or set keyless.mode=reload in the source")
+var ErrNoKey = configdef.Errorf("the table has no primary key: add one, or set %s=reload in the source",
+	configdef.Ref("keyless.mode"))
 
 // PlanTargets is the common part of connectors.TargetPlanner. plan fills in the plan of one table. Its lasting errors
 // become findings, and so do two tables with the same target. CodeInvalidConfig fails the plan.
@@ -39,8 +40,9 @@ func PlanTargets(
 		} else if err != nil {
 			p.Findings = append(p.Findings, connectors.Finding{
 				Code: cmp.Or(code, connectors.CodeTableNotWritable), Table: name, Fix: "remove the cause",
-				Message: fmt.Sprintf("The sink cannot write table %s: %s", name, configdef.PipelineText(err)),
-				Action:  connectors.ActionExclude,
+				Message:  fmt.Sprintf("The sink cannot write table %s: %s", name, configdef.PipelineText(err)),
+				Mentions: configdef.MentionsOf(err),
+				Action:   connectors.ActionExclude,
 			})
 		}
 		if other, taken := owners[p.Name]; taken && !f.Merge {

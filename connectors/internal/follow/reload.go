@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 )
 
@@ -160,8 +161,11 @@ func (e reloader) finding() *connectors.Finding {
 		return nil
 	}
 	found := e.Unapplied(e.s.Ended.Keeps)
+	if found != nil {
+		found.Mentions = merges.Mentions.Within(found.Message)
+	}
 	if found != nil && !e.f.Truncate {
-		found.Fix = "set " + tables.TruncateEnabled + "=true"
+		found.Fix = found.Mentions.Sprintf("set %s=true", configdef.Ref(tables.TruncateEnabled))
 	}
 	return found
 }

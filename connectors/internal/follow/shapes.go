@@ -2,8 +2,8 @@ package follow
 
 import (
 	"errors"
-	"fmt"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -14,7 +14,8 @@ func (f *Follower) withShape(s *State, r *record.Record, c *record.ChangeEvent) 
 		return c, nil
 	}
 	if err := f.checkShape(s, c); err != nil {
-		return nil, fmt.Errorf("cannot write table %s with %s=%s: %w", c.Table.Name, tables.TableShape, f.Shape, err)
+		return nil, configdef.Errorf("cannot write table %s with %s: %w", c.Table.Name,
+			configdef.Ref(tables.TableShape+"="+f.Shape), err)
 	}
 	out := *c
 	if out.Table = s.shaped[c.Table]; out.Table == nil {
@@ -41,14 +42,15 @@ func (f *Follower) checkShape(s *State, c *record.ChangeEvent) error {
 	case f.Keeps != "":
 		return errors.New(f.Keeps)
 	case c.Op == record.OpTruncate:
-		return errors.New("the source sends a truncation record: set skipped.operations=t there")
+		return configdef.Errorf("the source sends a truncation record: set %s=t there",
+			configdef.Ref("skipped.operations"))
 	case !c.Table.HasKey():
 		return ErrNoKey
 	}
 	for i := range min(len(c.After), len(c.Table.Columns)) {
 		if column := &c.Table.Columns[i]; c.After[i].Kind == record.KindAbsent && !column.Untyped {
-			return fmt.Errorf("an update lacks column %q: set toast.mode=read in the source, or binlog_row_image=FULL",
-				column.Name)
+			return configdef.Errorf("an update lacks column %q: set %s=read in the source, or binlog_row_image=FULL",
+				column.Name, configdef.Ref("toast.mode"))
 		}
 	}
 	return nil

@@ -157,6 +157,7 @@ func (f *Follower) Findings(s *State) (found []connectors.Finding) {
 	if s.Flaw != nil && !s.Heals {
 		flaw := *s.Flaw
 		flaw.Code, flaw.Table = cmp.Or(flaw.Code, connectors.CodeCopyDiffers), cmp.Or(s.Name, flaw.Table)
+		flaw.Mentions = merges.Mentions.Within(flaw.Message)
 		found = append(found, flaw)
 	}
 	if len(s.Todo.Purge) > 0 && !s.Dropped {

@@ -98,8 +98,8 @@ func PlanOwners(ctx context.Context, ledger Ledger, config map[string]string, pl
 	owners, err := ledger.ReadOwners(ctx, names)
 	if err != nil { // the sink checks them before it writes
 		plans[0].Findings = append(plans[0].Findings, connectors.Finding{
-			Code: connectors.CodeCheckFailed, Message: "The plan cannot read the owners of the tables: " + err.Error(),
-		})
+			Code: connectors.CodeCheckFailed,
+		}.WithMessage("The plan cannot read the owners of the tables: %v", err))
 		return
 	}
 	refused := map[guard.Owner][]string{}

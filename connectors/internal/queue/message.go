@@ -75,7 +75,8 @@ func Bytes(v any) ([]byte, error) {
 	case string:
 		return []byte(x), nil
 	case *record.ChangeEvent, *record.KeyRow:
-		return nil, errors.New("value.converter and key.converter must not convert messages to rows: remove both keys, and the sink sends unchanged messages")
+		return nil, configdef.Errorf("%s and %s must not convert messages to rows: remove both keys, and the sink "+
+			"sends unchanged messages", configdef.Ref("value.converter"), configdef.Ref("key.converter"))
 	}
 	return json.Marshal(v)
 }

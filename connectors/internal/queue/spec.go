@@ -84,10 +84,8 @@ func (s Server) Spec() *configdef.Spec {
 		configdef.Key{Name: SSLKey, Type: configdef.String, Default: "", Importance: configdef.Low, Group: GroupConnection, DependsOn: []string{SSLCert}, Doc: "PEM file with the private key of ssl.cert."},
 	).Declare(rowEffects).Cross(func(v configdef.Values) []configdef.Problem {
 		if (v.String(SSLCert) == "") != (v.String(SSLKey) == "") {
-			return []configdef.Problem{{
-				Key: SSLKey, Value: v.String(SSLKey),
-				Message: "ssl.cert and ssl.key must be set together.",
-			}}
+			return []configdef.Problem{configdef.Problem{Key: SSLKey, Value: v.String(SSLKey)}.
+				WithMessage("%s and %s must be set together.", configdef.Ref("ssl.cert"), configdef.Ref("ssl.key"))}
 		}
 		return nil
 	})
@@ -138,7 +136,7 @@ func (s Server) Address(v configdef.Values) (Address, error) {
 	a := Address{User: v.String(User), Password: v.String(Password)}
 	var err error
 	if a.URLs, err = s.parse(v.String(URL), ""); err != nil {
-		return a, fmt.Errorf("%s: %w", URL, err)
+		return a, configdef.Errorf("%s: %w", configdef.Ref(URL), err)
 	}
 	if s.Schemes[a.URLs[0].Scheme] {
 		if a.TLS, err = tlsKeys.Config(v); err != nil {
@@ -152,7 +150,8 @@ func (s Server) Address(v configdef.Values) (Address, error) {
 }
 
 // ErrLogin is wrapped by the errors of a login that the server refuses.
-var ErrLogin = errors.New("the server refuses the login: check " + User + " and " + Password)
+var ErrLogin = configdef.Errorf("the server refuses the login: check %s and %s", configdef.Ref(User),
+	configdef.Ref(Password))
 
 // Validate tries to connect, and binds what is wrong to its key. connect hangs up by itself.
 func Validate(ctx context.Context, spec *configdef.Spec, config map[string]string, connect func(context.Context, configdef.Values) error) []configdef.Problem {
@@ -172,12 +171,12 @@ func Validate(ctx context.Context, spec *configdef.Spec, config map[string]strin
 	case errors.Is(err, ErrLogin):
 		key = User
 	}
-	server := v.String(URL)
+	server, mentions := v.String(URL), configdef.MentionsOf(err)
 	if key != URL {
-		server += " with " + key + "=" + v.Given()[key]
+		server += mentions.Sprintf(" with %s", configdef.Ref(key+"="+v.Given()[key]))
 	}
 	return []configdef.Problem{{
-		Key: key, Value: v.Given()[key],
+		Key: key, Value: v.Given()[key], Mentions: mentions,
 		Message: fmt.Sprintf("Cannot use the server at %s: %s.", server, strings.TrimRight(err.Error(), ".")),
 	}}
 }

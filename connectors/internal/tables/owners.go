@@ -138,9 +138,8 @@ func (o *Owners) reportMixed(me owner, r *record.Record) {
 		Table: me.Target,
 		Message: fmt.Sprintf("%s and %s (topic %s) are both written to %s, where rows with the same key replace each other.",
 			first, me.Source, me.Topic, me.Target),
-		Fix: fmt.Sprintf("Give each a name that includes its database (%s), or set %s=true if they are shards of one table.",
-			o.formatKey, Merge),
-	})
+	}.WithFix("Give each a name that includes its database (%s), or set %s if they are shards of one table.",
+		o.formatKey, configdef.Ref(Merge+"=true")))
 	o.tc.SetFindings("mixed tables", slices.Clone(o.mixed)...)
 }
 
@@ -206,8 +205,7 @@ func (o *Owners) degrade(ctx context.Context, err error) error {
 	o.tc.SetFindings("table owners", connectors.Finding{
 		Code:    connectors.CodeCheckFailed,
 		Message: "The sink may not notice that two topics write to the same table: " + err.Error(),
-		Fix:     "Let Millrace read and write that topic and restart the sink, or set " + Merge + "=true.",
-	})
+	}.WithFix("Let Millrace read and write that topic and restart the sink, or set %s.", configdef.Ref(Merge+"=true")))
 	return nil
 }
 
@@ -218,8 +216,8 @@ func (o *Owners) conflict(me owner) error {
 		if other.Target == me.Target && other.Topic != me.Topic && !spread && o.holds(other) {
 			return Errorf(me.Target, "%s (topic %s) and %s (topic %s) would both be written to %s, where their rows "+
 				"replace each other: give each a name that includes its database or topic (%s), or read only one of the "+
-				"topics. If they are shards of one table, set %s=true",
-				other.Source, other.Topic, me.Source, me.Topic, me.Target, o.formatKey, Merge)
+				"topics. If they are shards of one table, set %s",
+				other.Source, other.Topic, me.Source, me.Topic, me.Target, o.formatKey, configdef.Ref(Merge+"=true"))
 		}
 	}
 	return nil

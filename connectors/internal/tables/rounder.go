@@ -34,7 +34,8 @@ type Rounder struct {
 
 // changedColumn is a column that has changed values.
 type changedColumn struct {
-	table, message, fix string
+	table, message string
+	fix            configdef.Phrase
 }
 
 // NewRounder returns the Rounder of a task. v contains the key Rounding.
@@ -55,7 +56,8 @@ func (r *Rounder) Allows(lost error) bool {
 func (r *Rounder) Report(table, column, typ string) {
 	r.add(changedColumn{
 		table, fmt.Sprintf("Column %s (%s) of table %s rounds or shortens some values.", column, typ, table),
-		"Set " + Rounding + " to true to accept this, or to false to reject such records. Or widen the column.",
+		configdef.Phrasef("Set %s to true to accept this, or to false to reject such records. Or widen the column.",
+			configdef.Ref(Rounding)),
 	})
 }
 
@@ -64,7 +66,7 @@ func (r *Rounder) ReportRewritten(table, column, typ string) {
 	r.add(changedColumn{
 		table, fmt.Sprintf("Column %s of table %s is %s, which does not keep the spelling of the source's text.",
 			column, table, typ),
-		"Set " + Rounding + "=true to accept this. Or make the column text.",
+		configdef.Phrasef("Set %s=true to accept this. Or make the column text.", configdef.Ref(Rounding)),
 	})
 }
 
@@ -88,7 +90,10 @@ func (r *Rounder) Withdraw(replaced func(table string) bool) {
 func (r *Rounder) show() {
 	var found []connectors.Finding
 	for _, c := range r.changes {
-		f := connectors.Finding{Code: connectors.CodeValuesChanged, Table: c.table, Message: c.message, Fix: c.fix}
+		f := connectors.Finding{
+			Code: connectors.CodeValuesChanged, Table: c.table, Message: c.message,
+			Fix: c.fix.Text, Mentions: c.fix.Mentions,
+		}
 		var sources []string
 		if r.Sources != nil {
 			sources = r.Sources(c.table)
@@ -106,9 +111,9 @@ func (r *Rounder) show() {
 
 // Changed returns the record's error for a value that Check has rejected.
 func Changed(table, column, typ string, err error) error {
-	way := "widen the column, change the value in a transform, or set " + Rounding + "=true"
+	way := configdef.Phrasef("widen the column, change the value in a transform, or set %s=true", configdef.Ref(Rounding))
 	if errors.Is(err, ErrOtherKind) {
-		way = "make the column text, or change the value in a transform"
+		way = configdef.Phrasef("make the column text, or change the value in a transform")
 	}
-	return fmt.Errorf("cannot write to %s: column %s (%s): %w: %s", table, column, typ, err, way)
+	return configdef.Errorf("cannot write to %s: column %s (%s): %w: %s", table, column, typ, err, way)
 }

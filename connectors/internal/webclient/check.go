@@ -20,16 +20,16 @@ func Check(ctx context.Context, v configdef.Values) []configdef.Problem {
 		if file, ok := errors.AsType[*clienttls.FileError](err); ok {
 			err = file.Err // without the key
 		}
-		return []configdef.Problem{configdef.Unusable(key, v.String(key), err.Error())}
+		return []configdef.Problem{configdef.UnusableBecause(key, v.String(key), err)}
 	}
 	defer c.Close()
 	var out []configdef.Problem
 	if err := c.reach(ctx, v.String(URL)); err != nil {
 		shown := c.shown(v.String(URL))
-		out = append(out, configdef.Invalid(URL, shown, "cannot connect: "+err.Error()))
+		out = append(out, configdef.InvalidBecause(URL, shown, configdef.Errorf("cannot connect: %v", err)))
 	}
 	if err := c.login.apply(ctx, http.Header{}); err != nil {
-		out = append(out, configdef.Invalid(TokenURL, Endpoint(v.String(TokenURL)), err.Error()))
+		out = append(out, configdef.InvalidBecause(TokenURL, Endpoint(v.String(TokenURL)), err))
 	}
 	return out
 }

@@ -74,7 +74,12 @@ type StatusError struct {
 	Status   int
 	// Detail is the beginning of a short answer in text.
 	Detail string
+	// mentions has the keys that Detail names.
+	mentions configdef.Mentions
 }
+
+// Mentions returns the keys that the error names.
+func (e *StatusError) Mentions() configdef.Mentions { return e.mentions }
 
 // Error says what the endpoint answered.
 func (e *StatusError) Error() string {
@@ -95,7 +100,7 @@ func (e *BrokenError) Error() string { return e.Err.Error() }
 func (e *BrokenError) Unwrap() error { return e.Err }
 
 // ErrTooLarge: an answer is larger than response.max.bytes.
-var ErrTooLarge = errors.New("the response is larger than " + ResponseMax)
+var ErrTooLarge = configdef.Errorf("the response is larger than %s", configdef.Ref(ResponseMax))
 
 // TLS reads the files of https.ssl.ca, https.ssl.cert and https.ssl.key; empty names are the defaults.
 func TLS(ca, cert, key string) (*tls.Config, error) { return tlsKeys.Files(ca, cert, key) }
@@ -110,7 +115,7 @@ func New(v configdef.Values) (*Client, error) {
 	}
 	retryOn, err := parseCodes(v.String(RetryOn))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", RetryOn, err)
+		return nil, configdef.Errorf("%s: %w", configdef.Ref(RetryOn), err)
 	}
 	secure, err := tlsKeys.Config(v)
 	if err != nil {
@@ -253,9 +258,9 @@ func (r *Response) Error(endpoint string) error {
 	}
 	e := &StatusError{Endpoint: Endpoint(endpoint), Status: r.Status, Detail: detail(r)}
 	if r.Redirect != "" {
-		e.Detail = fmt.Sprintf("the endpoint redirects to %s; set %s to that URL", r.Redirect, URL)
+		e.Detail = e.mentions.Sprintf("the endpoint redirects to %s; set %s to that URL", r.Redirect, configdef.Ref(URL))
 		if r.follow {
-			e.Detail += fmt.Sprintf(", or %s=same-host if it is the same host", Redirects)
+			e.Detail += e.mentions.Sprintf(", or %s=same-host if it is the same host", configdef.Ref(Redirects))
 		}
 	}
 	return e

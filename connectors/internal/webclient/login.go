@@ -139,7 +139,8 @@ func (t *tokens) explain(err error) error {
 			out.Err = fmt.Errorf("the server responds with status %d", status)
 		}
 		if !out.Passing {
-			out.Err = fmt.Errorf("%w; check %s, %s and %s", out.Err, ClientID, ClientSecret, ClientScope)
+			out.Err = configdef.Errorf("%w; check %s, %s and %s", out.Err, configdef.Ref(ClientID),
+				configdef.Ref(ClientSecret), configdef.Ref(ClientScope))
 		}
 	case !errors.As(err, &ue): // an answer that is no token
 		out.Passing = false

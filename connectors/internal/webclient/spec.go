@@ -176,7 +176,8 @@ func together(v configdef.Values) []configdef.Problem {
 	need := func(auth string, keys ...string) {
 		for _, k := range keys {
 			if v.OK(AuthType) && v.String(AuthType) == auth && v.OK(k) && v.String(k) == "" {
-				out = append(out, configdef.Problem{Key: k, Message: fmt.Sprintf("%s=%s needs %s.", AuthType, auth, k)})
+				out = append(out, configdef.Problem{Key: k}.WithMessage("%s=%s needs %s.",
+					configdef.Ref(AuthType), auth, configdef.Ref(k)))
 			}
 		}
 	}
@@ -192,10 +193,8 @@ func together(v configdef.Values) []configdef.Problem {
 		}
 	}
 	if (v.String(SSLCert) == "") != (v.String(SSLKey) == "") {
-		out = append(out, configdef.Problem{
-			Key: SSLKey, Value: v.String(SSLKey),
-			Message: "https.ssl.cert and https.ssl.key must be set together.",
-		})
+		out = append(out, configdef.Problem{Key: SSLKey, Value: v.String(SSLKey)}.
+			WithMessage("%s and %s must be set together.", configdef.Ref("https.ssl.cert"), configdef.Ref("https.ssl.key")))
 	}
 	if _, err := ParseHeaders(v.String(Headers), v.String(HeaderSeparator)); err != nil {
 		out = append(out, configdef.Unusable(Headers, "[hidden]", err.Error()))
@@ -210,7 +209,7 @@ func ParseHeaders(text, separator string) (http.Header, error) {
 		return out, nil
 	}
 	if separator == "" {
-		return nil, fmt.Errorf("%s is empty", HeaderSeparator)
+		return nil, configdef.Errorf("%s is empty", configdef.Ref(HeaderSeparator))
 	}
 	for n, pair := range strings.Split(text, separator) {
 		name, value, ok := strings.Cut(pair, ":")

@@ -2,10 +2,10 @@ package change
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/kafka"
@@ -122,7 +122,8 @@ func NewCodec(config convert.Config) (*Codec, error) {
 	return c, err
 }
 
-var errNoChange = errors.New("the value is not a Canal message, a Debezium envelope or a row: check value.converter")
+var errNoChange = configdef.Errorf("the value is not a Canal message, a Debezium envelope or a row: check %s",
+	configdef.Ref("value.converter"))
 
 // Decode reads a message. An update of the key, or of a row without a key, becomes a delete and an insert.
 func (c *Codec) Decode(m *kafka.Fetched) (Message, error) {

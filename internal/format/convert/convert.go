@@ -314,7 +314,8 @@ func (e *Encoder) Value(dst []byte, topic string, value any) ([]byte, bool, erro
 			return out, err == nil, err
 		case JSON:
 			if e.s.valueJSON.schemas {
-				return dst, false, errors.New("the json converter writes rows without their schema; set value.converter.schemas.enable=false, or use debezium-json")
+				return dst, false, configdef.Errorf("the json converter writes rows without their schema; set %s=false, or "+
+					"use debezium-json", configdef.Ref("value.converter.schemas.enable"))
 			}
 			return e.appendPlain(dst, c)
 		}

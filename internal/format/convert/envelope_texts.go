@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strconv"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -19,8 +20,8 @@ var (
 		`(T(-?\d{1,10}H)?(-?\d{1,10}M)?(-?\d{1,10}(\.\d+)?S)?)?$`)
 	zoneText = regexp.MustCompile(`^[-+]\d\d(:\d\d){0,2}$`)
 
-	errLongInterval = errors.New("the interval has no length in microseconds of 64 bits; " +
-		"set interval.handling.mode=string")
+	errLongInterval = configdef.Errorf("the interval has no length in microseconds of 64 bits; set %s=string",
+		configdef.Ref("interval.handling.mode"))
 )
 
 // parsesText reports whether the column's form is computed from a text that checkText must see.
@@ -60,7 +61,7 @@ func (e *dbzColumn) checkText(text []byte) error {
 	case formNumberOrNaN:
 		_, err := strconv.ParseFloat(string(text), 64)
 		if ok = err == nil; errors.Is(err, strconv.ErrRange) {
-			return errors.New("the number exceeds a double; set decimal.handling.mode=string")
+			return configdef.Errorf("the number exceeds a double; set %s=string", configdef.Ref("decimal.handling.mode"))
 		}
 	default:
 	}

@@ -1,12 +1,12 @@
 package convert
 
 import (
-	"errors"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -51,7 +51,8 @@ func (e *Encoder) appendPlain(dst []byte, c *record.ChangeEvent) ([]byte, bool, 
 	case record.OpDDL, record.OpStatement:
 		return appendPlainDDL(dst, c), true, nil
 	case record.OpTruncate:
-		return dst, false, errors.New("the json converter writes rows and cannot write a truncation: set skipped.operations to t, or use canal-json or debezium-json")
+		return dst, false, configdef.Errorf("the json converter writes rows and cannot write a truncation: set %s to "+
+			"t, or use canal-json or debezium-json", configdef.Ref("skipped.operations"))
 	case record.OpDelete:
 		if !o.rewrite {
 			return dst, false, nil

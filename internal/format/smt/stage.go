@@ -113,7 +113,9 @@ func functionKeys() *configdef.Spec {
 
 func soundFunction(given map[string]string) []configdef.Problem {
 	if given["function.name"]+given["function.command"]+given["function.address"] == "" {
-		return []configdef.Problem{{Key: "function.name", Message: "Must configure one of function.name, function.command or function.address"}}
+		return []configdef.Problem{configdef.Problem{Key: "function.name"}.WithMessage(
+			"Must configure one of %s, %s or %s", configdef.Ref("function.name"), configdef.Ref("function.command"),
+			configdef.Ref("function.address"))}
 	}
 	return parseStage(stageConfig("function", given))
 }

@@ -59,7 +59,8 @@ var extractNewRecordState = &class{
 
 func refused(v string) error {
 	if v != "" {
-		return fmt.Errorf("it is not supported; remove columns with column.exclude.list or ReplaceField")
+		return configdef.Errorf("it is not supported; remove columns with %s or ReplaceField",
+			configdef.Ref("column.exclude.list"))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
@@ -105,7 +106,8 @@ func (d *decoder) decodeBytes(r *record.Record, text []byte) ([]change, error) {
 	case d.format == convert.Bytes:
 		return d.plain(r, []value{{name: valueColumn, datum: record.Bytes(text), column: &bytesColumn}}), nil
 	case d.format == convert.String && !utf8.Valid(text):
-		return nil, fmt.Errorf("it is not text in UTF-8; to keep it, set %s=bytes", connectors.RecordFormatKey)
+		return nil, configdef.Errorf("it is not text in UTF-8; to keep it, set %s=bytes",
+			configdef.Ref(connectors.RecordFormatKey))
 	case d.format == convert.String:
 		return d.plain(r, []value{{name: valueColumn, datum: record.Text(text), column: &textColumn}}), nil
 	case len(text) == 0:
@@ -115,7 +117,7 @@ func (d *decoder) decodeBytes(r *record.Record, text []byte) ([]change, error) {
 	if !d.framed {
 		fields, err := jsonFields(text)
 		if err != nil {
-			return nil, fmt.Errorf("%w; for other messages, set %s", err, connectors.RecordFormatKey)
+			return nil, configdef.Errorf("%w; for other messages, set %s", err, configdef.Ref(connectors.RecordFormatKey))
 		}
 		if d.format != formatChanges || !isEnvelope(fields) {
 			return d.plain(r, fields), nil

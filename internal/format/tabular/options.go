@@ -73,7 +73,7 @@ func parseOptions(class string, given map[string]string) (*options, error) {
 		config.TableInclude: &o.include, config.TableExclude: &o.exclude, config.ColumnInclude: &o.approved,
 	} {
 		if *list, err = compile(v.List(key)...); err != nil {
-			return nil, fmt.Errorf("%s: %w", key, err)
+			return nil, configdef.Errorf("%s: %w", configdef.Ref(key), err)
 		}
 	}
 	if text := v.String(connectors.ReloadRequestsKey); text != "" {

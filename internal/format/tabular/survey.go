@@ -153,9 +153,9 @@ func (t *task) surveySample(ctx context.Context, survey *connectors.Survey) erro
 	records, err := t.sample(ctx)
 	if errors.Is(err, fs.ErrNotExist) {
 		survey.Findings = append(survey.Findings, connectors.Finding{
-			Code: connectors.CodeCheckFailed, Message: fmt.Sprintf("This node cannot read the records: %v.", err),
-			Fix: "Check the path. It must exist on the worker that runs the source.",
-		})
+			Code: connectors.CodeCheckFailed,
+			Fix:  "Check the path. It must exist on the worker that runs the source.",
+		}.WithMessage("This node cannot read the records: %v.", err))
 		return nil
 	}
 	if _, readsFiles := t.plugin.NewSource().(contract.FileScanner); readsFiles && !t.idle && len(records) == 0 {

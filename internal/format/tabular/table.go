@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -99,8 +100,8 @@ type slot struct {
 
 func newTable(o *options, l layout) (*table, error) {
 	if len(l.Columns) > columnsMax {
-		return nil, fmt.Errorf("the table would have more than %d columns; to keep whole messages in one column, set "+
-			"%s=string", columnsMax, connectors.RecordFormatKey)
+		return nil, configdef.Errorf("the table would have more than %d columns; to keep whole messages in one column, "+
+			"set %s=string", columnsMax, configdef.Ref(connectors.RecordFormatKey))
 	}
 	t := &table{
 		layout: l, topic: o.prefix + "." + l.id(), shape: &record.Table{Database: l.Schema, Name: l.Name},

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/notation"
@@ -65,7 +66,7 @@ func parseUses(text string) (uses []Use, err error) {
 		uses[i].tables, err = compile(uses[i].Tables)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", config.StepColumns, err)
+		return nil, configdef.Errorf("%s: %w", configdef.Ref(config.StepColumns), err)
 	}
 	return uses, nil
 }

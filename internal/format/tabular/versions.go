@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/format/versioned"
 )
 
@@ -24,7 +25,8 @@ func CheckComplete(class, complete string, given map[string]string) error {
 	case complete != versioned.All && complete != versioned.Newest:
 		return errors.New("write all if all files or pages together are the table, or newest if the last file is")
 	case given[connectors.RecordFormatKey] == formatChanges:
-		return errors.New("change events are no complete delivery; remove complete or " + connectors.RecordFormatKey)
+		return configdef.Errorf("change events are no complete delivery; remove complete or %s",
+			configdef.Ref(connectors.RecordFormatKey))
 	}
 	if obstacle := source.DeliveryTraits(given).Obstacle; obstacle != "" {
 		return fmt.Errorf("with %s, the source cannot read whole deliveries; remove that setting or complete", obstacle)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 )
 
 const (
@@ -96,6 +97,7 @@ func (d *deferrals) add(tc connectors.TaskContext, cause error) {
 	d.last = time.Now()
 	tc.SetFindings(deferralCheck, connectors.Finding{
 		Code: connectors.CodeRecordUnfit, Message: "A sender must repeat its request, because " + cause.Error() + ".",
+		Mentions: configdef.MentionsOf(cause),
 	})
 }
 

@@ -69,9 +69,9 @@ func check(v configdef.Values) (problems []configdef.Problem) {
 		}
 	}
 	if set(keyPasswordFile) && set(keyIAMRegion) {
-		problems = append(problems, configdef.Problem{
-			Key: keyPasswordFile, Message: keyPasswordFile + " and " + keyIAMRegion + " both supply the password; set only one",
-		})
+		problems = append(problems, configdef.Problem{Key: keyPasswordFile}.
+			WithMessage("%s and %s both supply the password; set only one", configdef.Ref(keyPasswordFile),
+				configdef.Ref(keyIAMRegion)))
 	}
 	return problems
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
 
@@ -136,7 +137,8 @@ func (t *tunnel) Close() error {
 func clientConfig(a connectors.DatabaseAccess) (*ssh.ClientConfig, error) {
 	signer, err := ssh.ParsePrivateKey([]byte(a.SSHPrivateKey))
 	if err != nil {
-		return nil, fmt.Errorf("%s must be the content of a key file without a passphrase: %w", keyPrivateKey, err)
+		return nil, configdef.Errorf("%s must be the content of a key file without a passphrase: %w",
+			configdef.Ref(keyPrivateKey), err)
 	}
 	known, err := parseHostKeys(a.SSHHostKeys)
 	if err != nil {
@@ -154,8 +156,8 @@ func clientConfig(a connectors.DatabaseAccess) (*ssh.ClientConfig, error) {
 		if slices.ContainsFunc(known, func(key ssh.PublicKey) bool { return bytes.Equal(key.Marshal(), shown.Marshal()) }) {
 			return nil
 		}
-		return fmt.Errorf("the server's key %s is not in %s; ask its administrator whether the key has changed",
-			ssh.FingerprintSHA256(shown), keyHostKey)
+		return configdef.Errorf("the server's key %s is not in %s; ask its administrator whether the key has changed",
+			ssh.FingerprintSHA256(shown), configdef.Ref(keyHostKey))
 	}
 	return config, nil
 }

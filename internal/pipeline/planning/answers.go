@@ -185,9 +185,8 @@ func (p *planRun) readSourceRules(ctx context.Context) *sourceRules {
 		})
 		if err != nil {
 			p.add(api.SeverityWarning, m.Part, connectors.Finding{
-				Code:    connectors.CodeCheckFailed,
-				Message: "The plan has not checked the collations and the time zone: " + err.Error(),
-			})
+				Code: connectors.CodeCheckFailed,
+			}.WithMessage("The plan has not checked the collations and the time zone: %v", err))
 		}
 	}
 	return all

@@ -36,8 +36,8 @@ func (p *planRun) checkApplications(ctx context.Context) {
 		})
 		if err != nil {
 			p.add(api.SeverityWarning, m.Part, connectors.Finding{
-				Code: connectors.CodeCheckFailed, Message: "The plan has not checked all types and values: " + err.Error(),
-			})
+				Code: connectors.CodeCheckFailed,
+			}.WithMessage("The plan has not checked all types and values: %v", err))
 		}
 	}
 }

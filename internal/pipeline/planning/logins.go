@@ -2,7 +2,6 @@ package planning
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
@@ -31,9 +30,8 @@ func (p *planRun) tryComparisonLogin(ctx context.Context, m stored.Member) {
 		return end.Connect(ctx)
 	})
 	if err != nil {
-		p.addFrom(m, api.SeverityWarning, []connectors.Finding{{
-			Code:    connectors.CodeCheckFailed,
-			Message: fmt.Sprintf("Comparisons, repairs and the cut-over cannot log in to this database: %v.", err),
-		}})
+		p.addFrom(m, api.SeverityWarning, []connectors.Finding{connectors.Finding{
+			Code: connectors.CodeCheckFailed,
+		}.WithMessage("Comparisons, repairs and the cut-over cannot log in to this database: %v.", err)})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/function/contracts"
@@ -31,10 +32,11 @@ func (p *planRun) checkProtection() {
 		keepsInput := m.Config[config.DeadTopic] != "" || strings.EqualFold(m.Config[config.ErrorsTolerance], "all")
 		if keepsInput && len(p.Spec.Protect) > 0 {
 			p.add(api.SeverityError, m.Part, connectors.Finding{
-				Code:    connectors.CodeUnmaskedInKafka,
-				Message: "With errors.tolerance, the source would report failed rows with their protected values.",
-				Fix:     "Remove errors.tolerance and the dead letter queue from its config, and give steps on_error: suspend-row.",
-			})
+				Code: connectors.CodeUnmaskedInKafka,
+			}.WithMessage("With %s, the source would report failed rows with their protected values.",
+				configdef.Ref("errors.tolerance")).
+				WithFix("Remove %s and the dead letter queue from its config, and give steps on_error: suspend-row.",
+					configdef.Ref("errors.tolerance")))
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
@@ -156,10 +157,10 @@ func (p *planRun) checkStepsBehindKafka() {
 	for _, step := range definition.EveryStep(p.Spec) {
 		if step.Config[config.ErrorsTolerance] != "" && !definition.KeepsState(step.Keys) {
 			p.add(api.SeverityWarning, step.Label, connectors.Finding{
-				Code:    connectors.CodeRecordsRejected,
-				Message: "With errors.tolerance, the copies silently lack the rows on which the step fails.",
-				Fix:     "Use on_error: suspend-row instead.",
-			})
+				Code: connectors.CodeRecordsRejected,
+				Fix:  "Use on_error: suspend-row instead.",
+			}.WithMessage("With %s, the copies silently lack the rows on which the step fails.",
+				configdef.Ref("errors.tolerance")))
 		}
 		inside := p.Next.Members[0].Config[definition.TransformsKey+"."+step.Alias+".type"] != "" && step.Owner == ""
 		m, err := mapping.Compile(step.Mapping, definition.SampleCostMax)

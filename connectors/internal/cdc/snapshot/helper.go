@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -59,7 +60,7 @@ type job struct {
 // Start runs the helper as a task.
 func (h *Helper[K, P, T]) Start(ctx context.Context, t *cdc.Task, tc connectors.SourceContext) error {
 	if tc.Peers == nil {
-		return errors.New("several tasks need Kafka's transactions: set tasks.max=1")
+		return configdef.Errorf("several tasks need Kafka's transactions: set %s=1", configdef.Ref("tasks.max"))
 	}
 	before, err := lastPost(ctx, tc.Peers, tc.Task)
 	if err != nil {

@@ -3,7 +3,6 @@ package snapshot
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -148,9 +147,9 @@ func Survey[K Name, P, T any](
 			if err != nil {
 				out.Findings = append(out.Findings, connectors.Finding{
 					Code: connectors.CodeTableNotReadable, Action: connectors.ActionExclude,
-					Table: name, Message: fmt.Sprintf("Millrace cannot read table %s: %v", name, err),
-					Fix: "remove the cause",
-				})
+					Table: name,
+					Fix:   "remove the cause",
+				}.WithMessage("Millrace cannot read table %s: %v", name, err))
 			} else if t != nil {
 				out.Notes, cascades[name] = append(out.Notes, t.notes(name, o)...), t.Cascades
 				out.Tables = append(out.Tables, connectors.SurveyedTable{

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
@@ -128,7 +129,8 @@ func (n *staleTables[K]) finding(name string, s Stale) connectors.Finding {
 		f.Fix = ""
 	}
 	if !s.Unread && s.Cause == causeTruncated {
-		f.Fix = strings.TrimSuffix("set "+cdc.KeySkipped+"=none to deliver later truncations; "+f.Fix, "; ")
+		deliver := f.Mentions.Sprintf("set %s=none to deliver later truncations", configdef.Ref(cdc.KeySkipped))
+		f.Fix = strings.TrimSuffix(deliver+"; "+f.Fix, "; ")
 	}
 	if !n.announcer.isOn && !s.Unread {
 		f.Fix += " (with " + connectors.TableEventsKey + "=true, a reload also removes the rows from sql sinks)"

@@ -251,7 +251,7 @@ func (m mysqlConnector) pool(
 	}
 	conn, err := mysql.NewConnector(c)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", sqldb.KeyURL, err)
+		return nil, configdef.Errorf("%s: %w", configdef.Ref(sqldb.KeyURL), err)
 	}
 	conn = session.Connector(conn)
 	if of != nil {

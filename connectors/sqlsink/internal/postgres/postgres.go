@@ -58,7 +58,8 @@ func checkName(name string) error {
 func (dialect) CheckTable(name string) error {
 	schema, table := splitName(name)
 	if table == "" {
-		return fmt.Errorf("the table name for %q is empty: the record has no table, or %s removes the whole name", name, sqldb.KeyTableFormat)
+		return configdef.Errorf("the table name for %q is empty: the record has no table, or %s removes the whole name",
+			name, configdef.Ref(sqldb.KeyTableFormat))
 	}
 	if err := cmp.Or(checkName(schema), checkName(table)); err != nil {
 		return configdef.WithAdvice(err, configdef.Advice{
@@ -192,7 +193,7 @@ func (p pgConnector) Shown() string { return p.at }
 func (p pgConnector) config(session *dbsession.Postgres) (*pgx.ConnConfig, error) {
 	conf, err := pgx.ParseConfig(p.url) // reads the files of certificates, which may have changed
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", sqldb.KeyURL, err)
+		return nil, configdef.Errorf("%s: %w", configdef.Ref(sqldb.KeyURL), err)
 	}
 	conf.User, conf.Password = p.keys.User, p.keys.Password
 	conf.AfterConnect = keepHome
@@ -423,7 +424,7 @@ func (p *pgDatabase) Explain(err error) error {
 	pe, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
 		if p.Judge(err) == sqldb.Lasting {
-			return fmt.Errorf("%s: %w", sqldb.KeyURL, err)
+			return configdef.Errorf("%s: %w", configdef.Ref(sqldb.KeyURL), err)
 		}
 		return fmt.Errorf("the database at %s does not answer: %w", p.at, err)
 	}
@@ -442,7 +443,8 @@ func (p *pgDatabase) Explain(err error) error {
 				"delete that pipeline with --clean; otherwise give the table REPLICA IDENTITY FULL: %w", p.at, err)
 		}
 	case "42P10":
-		return fmt.Errorf("the table at %s has no primary key or unique index on the source's key, which upserts need: create one, or use insert.mode=insert: %w", p.at, err)
+		return configdef.Errorf("the table at %s has no primary key or unique index on the source's key, which upserts "+
+			"need: create one, or use %s=insert: %w", p.at, configdef.Ref("insert.mode"), err)
 	case "23505":
 		return fmt.Errorf("another row already has this value (%s); insert.mode=upsert only replaces rows with the same primary key: %w", pe.ConstraintName, err)
 	}

@@ -2,13 +2,13 @@ package sqldb
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"math"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -160,7 +160,8 @@ func AppendInstant(dst []byte, us int64) []byte {
 }
 
 // ErrZeroDate rejects MySQL's zero dates.
-var ErrZeroDate = errors.New("PostgreSQL does not support dates whose year, month or day is zero: set zero.dates=null, or make the column text")
+var ErrZeroDate = configdef.Errorf("PostgreSQL does not support dates whose year, month or day is zero: set "+
+	"%s=null, or make the column text", configdef.Ref("zero.dates"))
 
 // AppendFloat writes a float in its shortest exact form.
 func AppendFloat(dst []byte, v float64, bits int) []byte {

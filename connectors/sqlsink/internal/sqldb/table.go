@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -179,9 +180,9 @@ func (tgt *Table) KeysOf(src *record.Table) ([]Field, error) {
 	for _, at := range src.Key {
 		c := &src.Columns[at]
 		if places[at] < 0 {
-			return nil, tables.Errorf(tgt.Name, "table %s lacks column %q of the source's primary key; its own key is (%s). "+
-				"If the source has renamed the column, rename it here, too; "+
-				"else add it to the key, or write to another table (table.name.format)", tgt.Name, c.Name, strings.Join(tgt.Key, ", "))
+			return nil, tables.Errorf(tgt.Name, "table %s lacks column %q of the source's primary key; its own key is "+
+				"(%s). If the source has renamed the column, rename it here, too; else add it to the key, or write to "+
+				"another table (%s)", tgt.Name, c.Name, strings.Join(tgt.Key, ", "), configdef.Ref("table.name.format"))
 		}
 		keys = append(keys, Field{At: at, From: c, To: &tgt.Columns[places[at]]})
 	}
