@@ -155,7 +155,7 @@ func (s *Pipelines) Observe(p *stored.Pipeline) status.Observation {
 	for _, m := range p.Members {
 		o.Reports[m.Name] = s.cluster.Report(m.Name)
 	}
-	o.Wordings = status.NewWordings(p, o.Reports)
+	o.Wordings = status.NewWordings(p)
 	return o
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"sync"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
@@ -55,41 +54,25 @@ func fieldsOfParts(spec api.PipelineSpec) map[string]string {
 	return fields
 }
 
+// wordingOf returns the wording of a member. All its problems share it, because each of thousands of
+// tables can have one.
 func (p *planRun) wordingOf(m stored.Member) wording.Wording {
-	tables := sync.OnceValue(func() map[string]bool {
-		names := map[string]bool{}
-		for _, name := range p.Spec.Tables {
-			names[name] = true
-		}
-		for _, t := range p.out.Tables {
-			names[t.Table] = true
-			for _, c := range t.Copies {
-				names[c.Name] = true
-			}
-		}
-		return names
-	})
-	return wording.NewWording(p.Spec, m, func(name string) bool { return tables()[name] })
+	if p.wordings == nil {
+		p.wordings = map[string]wording.Wording{}
+	}
+	if _, ok := p.wordings[m.Name]; !ok {
+		p.wordings[m.Name] = wording.NewWording(p.Spec, m)
+	}
+	return p.wordings[m.Name]
 }
 
-// rewriteProblems puts the problems that have no field yet into the file's words. Errors get the field
-// of their part. It also removes repeated problems.
-func (p *planRun) rewriteProblems() {
-	fields, wordings := fieldsOfParts(p.Spec), map[string]wording.Wording{}
-	for _, m := range p.Next.Members {
-		wordings[m.Name] = p.wordingOf(m)
-	}
+// finishProblems gives the errors without a field that of their part, and removes repeated problems.
+func (p *planRun) finishProblems() {
+	fields := fieldsOfParts(p.Spec)
 	for i, problem := range p.out.Problems {
-		if problem.Field != "" {
-			continue
+		if problem.Severity == api.SeverityError && problem.Field == "" {
+			p.out.Problems[i].Field = fields[problem.Part]
 		}
-		if m := p.Next.End(problem.Part); m.Name != "" {
-			problem = wordings[m.Name].RewriteProblem(problem)
-		}
-		if problem.Severity == api.SeverityError {
-			problem.Field = fields[problem.Part]
-		}
-		p.out.Problems[i] = problem
 	}
 	p.out.Problems = slices.CompactFunc(p.out.Problems, func(a, b api.PipelineProblem) bool {
 		if a.Code == string(connectors.CodeInvalidConfig) { // a check repeats its message for each of its keys

@@ -26,8 +26,7 @@ func TestRefusalsNameFieldAndLine(t *testing.T) {
 		{3, "transforms.step1.function.name", "line 14: Invalid value v for targets[0].steps[0].function: no"},
 		{4, "transforms.function.function.name", "line 17: Invalid value v for targets[1].function: no"},
 	} {
-		problem := wording.NewWording(spec, members[c.member],
-			fixture.NoTables).DescribeRefusal(configdef.Invalid(c.key, "v", "no"))
+		problem := wording.NewWording(spec, members[c.member]).DescribeRefusal(configdef.Invalid(c.key, "v", "no"))
 		plan := &api.PipelinePlan{Problems: []api.PipelineProblem{problem}}
 		AddLines(plan, []byte(fixture.FileWithSteps))
 		if got := plan.Problems[0].Message; got != c.want {

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/revision"
 	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
+	"github.com/millrace/millrace/internal/pipeline/wording"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -75,6 +76,8 @@ func Refusal(plan *api.PipelinePlan) error {
 type planRun struct {
 	*revision.Change
 	out *api.PipelinePlan
+	// wordings has the wordings that problems have needed, by the names of their members.
+	wordings map[string]wording.Wording
 	// surveyed has one entry for each of out.Tables.
 	surveyed []connectors.SurveyedTable
 	// owners has the target for each index of a table that only this target's steps create.
@@ -156,6 +159,7 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 			code, _ := connectors.CodeOf(err)
 			p.add(api.SeverityError, m.Part, connectors.Finding{
 				Code: cmp.Or(code, connectors.CodeCheckFailed), Message: configdef.PipelineText(err),
+				Mentions: configdef.MentionsOf(err),
 			})
 		}
 		if len(problems)+len(check.outage) == 0 && err == nil {
@@ -200,7 +204,7 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 		s.checkReaders(p)
 	}
 	p.addOwned()
-	p.rewriteProblems()
+	p.finishProblems()
 	return p.out
 }
 
@@ -211,20 +215,22 @@ func (p *planRun) add(severity, part string, findings ...connectors.Finding) {
 		if f.Action == connectors.ActionExclude { // no command can change a pipeline that is only planned
 			f.Fix, f.Action = strings.TrimPrefix(f.Fix+", or add the table to exclude", ", or "), ""
 		}
-		p.out.Problems = append(p.out.Problems, api.PipelineProblem{
+		problem := api.PipelineProblem{
 			Severity: severity, Code: string(f.Code), Action: string(f.Action), Part: part, Table: f.Table,
-			Message: tabular.NamePipeline(f.Message, p.Spec.Name), Routine: f.Routine,
-			Fix: health.Advisor{Pipeline: p.Spec.Name}.Fix(f),
-		})
+			Message: f.Message, Routine: f.Routine, Fix: health.Advisor{Pipeline: p.Spec.Name}.Fix(f),
+		}
+		if f.Mentions != (configdef.Mentions{}) && p.Next.End(part).Name != "" {
+			problem = p.wordingOf(p.Next.End(part)).WordProblem(problem, f.Mentions)
+		}
+		problem.Message = tabular.NamePipeline(problem.Message, p.Spec.Name)
+		p.out.Problems = append(p.out.Problems, problem)
 	}
 }
 
 // addFrom adds the findings of a connector, which has seen resolved secrets.
 func (p *planRun) addFrom(m stored.Member, severity string, findings []connectors.Finding) {
 	for _, f := range findings {
-		redactor := config.NewRedactor(m.Config)
-		f.Message, f.Fix, f.PipelineFix = redactor.Text(f.Message), redactor.Text(f.Fix), redactor.Text(f.PipelineFix)
-		p.add(severity, m.Part, f)
+		p.add(severity, m.Part, f.Redact(config.NewRedactor(m.Config).Text))
 	}
 }
 

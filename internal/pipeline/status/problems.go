@@ -158,11 +158,13 @@ func (o Observation) ProblemOf(m stored.Member, p health.Problem) api.PipelinePr
 		p.Fix = contracts.Advice(p.Code, o.Spec.Name, "TABLE")
 	}
 	p.Message = messageOf(o.Pipeline, m, p)
-	return o.wordingOf(m).RewriteProblem(api.PipelineProblem{
+	problem := o.wordingOf(m).WordProblem(api.PipelineProblem{
 		Severity: p.Severity, Code: string(p.Code), Action: string(p.Action), Part: m.Part, Table: p.Table,
-		Message: p.Message, Fix: LimitToTarget(p.Fix, o.TargetOf(m)), Keys: strings.Join(o.exampleKeys(m, p), "; "),
+		Message: p.Message, Fix: p.Fix, Keys: strings.Join(o.exampleKeys(m, p), "; "),
 		EndedTask: p.Kind == health.Failed,
-	})
+	}, p.Mentions)
+	problem.Fix = LimitToTarget(problem.Fix, o.TargetOf(m))
+	return problem
 }
 
 // problems returns the problems that make the pipeline degraded or failed, and that become incidents.

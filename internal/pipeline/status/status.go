@@ -59,7 +59,7 @@ func (o Observation) FullStatus(facts LeaderFacts) *api.PipelineStatus {
 		}
 	}
 	status.Notes = append(status.Notes, facts.Notes...)
-	ShowWarnings(status, o.rewriteWarnings(facts.Warnings))
+	ShowWarnings(status, facts.Warnings)
 	return status
 }
 
@@ -80,14 +80,13 @@ func (o Observation) Status() *api.PipelineStatus {
 func (o Observation) Tables() []api.PipelineTable {
 	tables, selected := []api.PipelineTable{}, definition.Selection(o.Spec)
 	for _, m := range o.With(api.RoleTarget) {
-		quoted := tablesQuotingUser(o.Reports[m.Name].Problems)
 		for _, task := range o.Reports[m.Name].Tasks {
 			for _, t := range task.Tables {
 				if !selected(t.Table) {
 					continue
 				}
-				if t.Cause != "" && !quoted[t.Table] {
-					t.Cause = o.wordingOf(m).Rewrite(t.Cause)
+				if t.Cause != "" {
+					t.Cause = o.wordingOf(m).Word(t.Cause, t.Mentions)
 				}
 				if sources := o.With(api.RoleSource); t.Source == "" && len(sources) == 1 { // the sink has had no event of it
 					t.Source = sources[0].Name
@@ -120,7 +119,7 @@ func (o Observation) Tables() []api.PipelineTable {
 // proofOf returns the latest comparison of a sink's table, or nil if there has been none yet.
 func (o Observation) proofOf(t api.TableProgress, sink stored.Member) *api.TableProof {
 	if !sink.AsTarget().Events {
-		return o.rewriteProof(o.Proofs[CopyID{t.Source, sink.Name, t.Table}])
+		return o.Proofs[CopyID{t.Source, sink.Name, t.Table}]
 	}
 	return &api.TableProof{
 		Source: t.Source, Sink: sink.Name, Table: t.Table, Result: api.ProofUnknown,

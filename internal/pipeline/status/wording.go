@@ -2,9 +2,7 @@ package status
 
 import (
 	"fmt"
-	"slices"
 	"strings"
-	"sync"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
@@ -18,25 +16,12 @@ import (
 
 // NewWordings returns the wording of each member. All messages of a status share them, because
 // each of thousands of tables can have a problem.
-func NewWordings(p *stored.Pipeline, reports map[string]stored.Report) map[string]wording.Wording {
-	tables := sync.OnceValue(func() map[string]bool { return reportedTableSet(reports) })
+func NewWordings(p *stored.Pipeline) map[string]wording.Wording {
 	wordings := map[string]wording.Wording{}
 	for _, m := range p.Members {
-		wordings[m.Name] = wording.NewWording(p.Spec, m, func(name string) bool { return tables()[name] })
+		wordings[m.Name] = wording.NewWording(p.Spec, m)
 	}
 	return wordings
-}
-
-func reportedTableSet(reports map[string]stored.Report) map[string]bool {
-	tables := map[string]bool{}
-	for _, report := range reports {
-		for _, task := range report.Tasks {
-			for _, t := range task.Tables {
-				tables[t.Table] = true
-			}
-		}
-	}
-	return tables
 }
 
 // wordingOf also accepts the zero Member, for a message about the whole pipeline.
@@ -44,39 +29,7 @@ func (o Observation) wordingOf(m stored.Member) wording.Wording {
 	if w, ok := o.Wordings[m.Name]; ok {
 		return w
 	}
-	return wording.NewWording(o.Spec, m, func(string) bool { return false })
-}
-
-// tablesQuotingUser returns the tables whose problems quote the user's function or service.
-func tablesQuotingUser(problems []health.Problem) map[string]bool {
-	tables := map[string]bool{}
-	for _, p := range problems {
-		if wording.QuotesUser(p.Code) {
-			tables[p.Table] = true
-		}
-	}
-	return tables
-}
-
-// rewriteWarnings returns the warnings of chores in the file's words.
-func (o Observation) rewriteWarnings(warnings []api.PipelineProblem) (rewritten []api.PipelineProblem) {
-	for _, p := range warnings {
-		rewritten = append(rewritten, o.wordingOf(o.End(p.Part)).RewriteProblem(p))
-	}
-	return rewritten
-}
-
-// rewriteProof returns a comparison with its reason in the file's words. The reason can name keys
-// of both the source and the sink.
-func (o Observation) rewriteProof(proof *api.TableProof) *api.TableProof {
-	if proof == nil || proof.Reason == "" {
-		return proof
-	}
-	rewritten := *proof
-	for _, name := range []string{proof.Source, proof.Sink} {
-		rewritten.Reason = o.wordingOf(o.Member(name)).Rewrite(rewritten.Reason)
-	}
-	return &rewritten
+	return wording.NewWording(o.Spec, m)
 }
 
 // SubjectOf names a member at the start of a sentence.
@@ -123,12 +76,4 @@ func functionAdvice(p *stored.Pipeline, m stored.Member) string {
 	}
 	return "\nIf the function is the cause, see " + shell.Command("millrace function logs", name) +
 		", and deploy a corrected version with " + shell.Command("millrace function deploy", name) + " --dir DIR"
-}
-
-// Reword returns an error's text from one of the members with the file's names for its keys.
-func Reword(p *stored.Pipeline, m stored.Member, text string) string {
-	return wording.NewWording(p.Spec, m, func(name string) bool {
-		return slices.Contains(p.Spec.Tables,
-			name)
-	}).Rewrite(text)
 }

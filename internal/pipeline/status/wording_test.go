@@ -5,30 +5,35 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit/fixture"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
-func TestStatusRewordsManyTables(t *testing.T) {
+func TestStatusWordsManyTables(t *testing.T) {
 	t.Parallel()
-	const tables, advice = 10000, "The copy stays: set drop.enabled=true"
+	const tables = 10000
+	advice := configdef.Phrasef("The copy stays: set %s", configdef.Ref("drop.enabled=true"))
 	p := fixture.Expand(t, fixture.Parse(t, fixture.FileWithSteps))
 	report := stored.Report{Tasks: make([]api.TaskProgress, 1)}
 	for i := range tables {
 		name := fmt.Sprint("public.t", i)
-		report.Tasks[0].Tables = append(report.Tasks[0].Tables, api.TableProgress{Table: name, Cause: advice})
-		report.Problems = append(report.Problems, health.Problem{Table: name, Message: advice})
+		report.Tasks[0].Tables = append(report.Tasks[0].Tables,
+			api.TableProgress{Table: name, Cause: advice.Text, Mentions: advice.Mentions})
+		report.Problems = append(report.Problems,
+			health.Problem{Table: name, Message: advice.Text, Mentions: advice.Mentions})
 	}
-	report.Problems[0].Code = connectors.CodeStepFails
+	report.Tasks[0].Tables[0].Mentions = configdef.Mentions{}
 	reports := map[string]stored.Report{p.End("copy").Name: report}
-	status := Observation{Pipeline: p, Reports: reports, Wordings: NewWordings(p, reports)}.Status()
-	if got := status.Tables[0].Cause; got != advice {
+	status := Observation{Pipeline: p, Reports: reports, Wordings: NewWordings(p)}.Status()
+	if got := status.Tables[0].Cause; got != advice.Text {
 		t.Errorf("a function's error became %q", got)
 	}
-	if got := status.Tables[tables-1].Cause; !strings.HasSuffix(got, "set on_drop: drop") {
-		t.Errorf("a sink's advice became %q", got)
+	for _, got := range []string{status.Tables[tables-1].Cause, status.Problems[0].Message} {
+		if !strings.HasSuffix(got, "set on_drop: drop") {
+			t.Errorf("a sink's advice became %q", got)
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/live"
 	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
+	"github.com/millrace/millrace/internal/pipeline/wording"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
@@ -51,10 +52,10 @@ func (l *logWatch) check(ctx context.Context, o status.Observation, b *live.Boar
 			retained[m.Part] = log.bytes
 		}
 		for _, f := range log.findings {
-			warnings = append(warnings, api.PipelineProblem{
+			warnings = append(warnings, wording.NewWording(o.Spec, m).WordProblem(api.PipelineProblem{
 				Severity: api.SeverityWarning, Code: string(f.Code), Part: m.Part, Message: f.Message,
 				Fix: strings.TrimSpace("Let the source run again: " + o.ResumeCommand() + "\n" + f.Fix),
-			})
+			}, f.Mentions))
 		}
 	}
 	if o.CutOver { // the source will not run again

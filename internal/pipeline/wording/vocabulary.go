@@ -223,6 +223,24 @@ func (v *Vocabulary) LookUp(key string) term {
 	return configTerm(v.member.Config[config.ConnectorClass], v.path, key)
 }
 
+// parentOf returns the config under which the file takes a key that has no field, or "". The advice
+// of a target can name a key of the source.
+func (v *Vocabulary) parentOf(key string) string {
+	switch t := v.LookUp(key); {
+	case t.Kind == termConfig:
+		return strings.TrimSuffix(t.field, "."+key)
+	case t.Kind == termUnknown && v.member.Role == api.RoleTarget && isSourceKey(key):
+		return "the source's config"
+	}
+	return ""
+}
+
+func isSourceKey(key string) bool {
+	return slices.ContainsFunc(connectors.Endpoints(), func(e *connectors.Endpoint) bool {
+		return e.Source != nil && configTerm(e.Class, "", key).Kind == termConfig
+	})
+}
+
 // stepKeyOf is the reverse of StageNames.
 func stepKeyOf(stageKey string) string {
 	for key, name := range definition.StageNames {

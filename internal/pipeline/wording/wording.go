@@ -3,7 +3,6 @@ package wording
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -11,44 +10,43 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
-// Wording rewrites the messages of one member for the user of a pipeline's file. Connectors do not
-// know that file, and name their own keys.
+// Wording words the messages of one member for the user of a pipeline's file. Connectors do not
+// know that file, and name their own keys. Only the keys that an author has marked with
+// configdef.Ref change.
 type Wording struct {
 	// vocabulary is built on demand, because most messages name no key.
 	vocabulary func() *Vocabulary
-	// isTable reports whether a name is one of the user's tables, which must stay as it is.
-	isTable func(name string) bool
 }
 
-// NewWording returns the wording of a member. isTable tells the names of tables from keys.
-func NewWording(spec api.PipelineSpec, m stored.Member, isTable func(string) bool) Wording {
-	return Wording{sync.OnceValue(func() *Vocabulary { return NewVocabulary(spec, m) }), isTable}
+// NewWording returns the wording of a member.
+func NewWording(spec api.PipelineSpec, m stored.Member) Wording {
+	return Wording{sync.OnceValue(func() *Vocabulary { return NewVocabulary(spec, m) })}
 }
 
 // conjunctions join the keys of a list.
 var conjunctions = []string{", ", " and ", " or "}
 
-// Rewrite returns a text with the file's names for the member's keys.
-func (w Wording) Rewrite(text string) string {
+// Word returns a text with the file's names for the member's keys.
+func (w Wording) Word(text string, mentions configdef.Mentions) string {
 	var out strings.Builder
 	var previous term
 	end := 0
-	for _, m := range findMentions(text) {
-		t := w.vocabulary().LookUp(m.Key)
-		if !t.replaces(m.Key) || w.isTable(m.Key) {
+	for _, span := range mentions.In(text) {
+		key, value, _ := strings.Cut(text[span.Start:span.End], "=")
+		t := w.vocabulary().LookUp(key)
+		if !t.replaces(key) {
 			continue
 		}
-		between, name := text[end:m.Start], t.describe(m.Value)
+		between, name := text[end:span.Start], t.describe(value)
 		if t.owner() == previous.owner() && slices.Contains(conjunctions, between) {
 			name = strings.TrimPrefix(name, t.owner()) // as in "the URL's user and password"
 		}
 		out.WriteString(between + name)
-		previous, end = t, m.End
+		previous, end = t, span.End
 	}
 	return out.String() + text[end:]
 }
@@ -94,25 +92,15 @@ func (t term) describe(value string) string {
 	return t.field
 }
 
-// The ends of a clause that already says where a key belongs, or that is about another connector.
-var (
-	endsInConfig = regexp.MustCompile(`^[^,;\n]*'s config`)
-	endsInSource = regexp.MustCompile(`^[^,;\n]* in the source\b|^ there`)
-)
-
 // placeKeys says where the file takes the keys that a text names, and that have no field. It returns
 // "" if there are none.
-func (w Wording) placeKeys(text string) string {
+func (w Wording) placeKeys(text string, mentions configdef.Mentions) string {
 	var sentences []string
 	keys := map[string][]string{}
-	for _, m := range findMentions(text) {
-		switch t := w.vocabulary().LookUp(m.Key); {
-		case endsInConfig.MatchString(text[m.End:]):
-		case m.Value != "" && endsInSource.MatchString(text[m.End:]):
-			keys["the source's config"] = append(keys["the source's config"], m.Key)
-		case t.Kind == termConfig && !w.isTable(m.Key):
-			parent := strings.TrimSuffix(t.field, "."+m.Key)
-			keys[parent] = append(keys[parent], m.Key)
+	for _, span := range mentions.In(text) {
+		key, _, _ := strings.Cut(text[span.Start:span.End], "=")
+		if parent := w.vocabulary().parentOf(key); parent != "" {
+			keys[parent] = append(keys[parent], key)
 		}
 	}
 	for parent, names := range keys {
@@ -123,23 +111,11 @@ func (w Wording) placeKeys(text string) string {
 	return strings.Join(sentences, " ")
 }
 
-// QuotesUser reports whether the messages with a code end with the words of the user's own function
-// or service.
-func QuotesUser(code connectors.Code) bool {
-	return contracts.WaitsForStep(code) || code == connectors.CodeRowsParked || code == connectors.CodeRowRejected
-}
-
-// RewriteProblem rewrites the message and the fix of a problem.
-func (w Wording) RewriteProblem(p api.PipelineProblem) api.PipelineProblem {
-	isTable := w.isTable
-	w.isTable = func(name string) bool { return name == p.Table || isTable(name) }
-	p.Fix = w.Rewrite(p.Fix)
-	advice := p.Fix
-	if !QuotesUser(connectors.Code(p.Code)) {
-		p.Message = w.Rewrite(p.Message)
-		advice += "\n" + p.Message
-	}
-	if places := w.placeKeys(advice); places != "" {
+// WordProblem words the message and the fix of a problem.
+func (w Wording) WordProblem(p api.PipelineProblem, mentions configdef.Mentions) api.PipelineProblem {
+	places := w.placeKeys(p.Fix+"\n"+p.Message, mentions)
+	p.Message, p.Fix = w.Word(p.Message, mentions), w.Word(p.Fix, mentions)
+	if places != "" {
 		p.Fix = strings.TrimPrefix(p.Fix+"\n"+places, "\n")
 	}
 	return p
@@ -161,12 +137,12 @@ func (w Wording) DescribeRefusal(problem configdef.Problem) api.PipelineProblem 
 		out.Message = problem.PipelineMessage(name) + v.suggest(problem.Suggestion)
 	case configdef.InvalidValue, configdef.UnusableValue:
 		out.Message = problem.PipelineDetail()
-		out = w.RewriteProblem(out)
+		out = w.WordProblem(out, problem.Mentions)
 		problem.InPipeline = out.Message
 		out.Message = t.describeInvalid(problem, name)
 	default:
 		out.Message = problem.PipelineDetail()
-		out = w.RewriteProblem(out)
+		out = w.WordProblem(out, problem.Mentions)
 	}
 	return out
 }

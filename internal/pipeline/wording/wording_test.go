@@ -1,6 +1,7 @@
 package wording
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -33,11 +34,11 @@ func allWordings(t *testing.T) map[string][]Wording {
 		}
 		dir, _, _ := strings.Cut(path.Base(runtime.FuncForPC(reflect.ValueOf(expand).Pointer()).Name()), ".")
 		dir = strings.TrimSuffix(dir, "endpoint")
-		all[dir] = append(all[dir], NewWording(spec, fixture.Expand(t, spec).End(part), fixture.NoTables))
+		all[dir] = append(all[dir], NewWording(spec, fixture.Expand(t, spec).End(part)))
 	}
 	spec := fixture.Parse(t, fixture.FileWithSteps)
 	for _, m := range fixture.Expand(t, spec).With(api.RoleStep) {
-		all["transform"] = append(all["transform"], NewWording(spec, m, fixture.NoTables))
+		all["transform"] = append(all["transform"], NewWording(spec, m))
 	}
 	return all
 }
@@ -60,7 +61,7 @@ var outsidePipelines = []string{
 }
 
 // mayNameConnectors has parts of the messages, or of their files' names, that may have the word
-// "connector" after the rewrite.
+// "connector" in a pipeline.
 var mayNameConnectors = []string{
 	// The user has created these connectors beside the pipeline.
 	"another connector", "internal/pipeline/planning/readers.go", "because connector X reads it",
@@ -101,7 +102,7 @@ var (
 func TestMessagesNameNoConnector(t *testing.T) {
 	t.Parallel()
 	spec := fixture.Parse(t, fixture.FileWithSteps)
-	w := NewWording(spec, fixture.Expand(t, spec).Members[0], fixture.NoTables)
+	w := NewWording(spec, fixture.Expand(t, spec).Members[0])
 	unused := slices.Clone(mayNameConnectors)
 	for _, m := range scanMessages(t) {
 		has := func(part string) bool { return strings.Contains(m.File+m.Text, part) }
@@ -112,7 +113,7 @@ func TestMessagesNameNoConnector(t *testing.T) {
 		if slices.ContainsFunc(mayNameConnectors, has) || slices.ContainsFunc(outsidePipelines, has) {
 			continue
 		}
-		if text := w.Rewrite(" " + m.Text); connectorWord.MatchString(text) {
+		if text := w.Word(m.Text, m.Mentions); connectorWord.MatchString(text) {
 			t.Errorf("%s:%d names a connector to a pipeline: %s", m.File, m.Line, text)
 		}
 	}
@@ -153,11 +154,12 @@ func foreignKeys(w Wording, text string) []string {
 	})
 }
 
-// The golden file shows each rewritten message. Read a new one, and check that its advice works.
+// A message must mark each key that a pipeline's file spells differently. The golden file shows
+// these messages as a pipeline words them. Read a new one, and check that its advice works.
 func TestMessagesUseKeysOfFile(t *testing.T) {
 	t.Parallel()
 	found := scanMessages(t)
-	byPackage, rewritten := allWordings(t), map[string]bool{}
+	byPackage, worded := allWordings(t), map[string]bool{}
 	all := slices.Concat(slices.Collect(maps.Values(byPackage))...)
 	for _, m := range found {
 		has := func(part string) bool { return strings.Contains(m.File+m.Text, part) }
@@ -179,12 +181,13 @@ func TestMessagesUseKeysOfFile(t *testing.T) {
 			if len(foreignKeys(w, m.Text)) == 0 {
 				continue
 			}
-			text := w.Rewrite(m.Text)
+			text := w.Word(m.Text, m.Mentions)
 			if keys := foreignKeys(w, text); len(keys) > 0 {
-				t.Errorf("%s:%d names %v to a pipeline: %s", m.File, m.Line, keys, text)
+				t.Errorf("%s:%d names %v to a pipeline; use configdef.Ref if the file has a field for it: %s",
+					m.File, m.Line, keys, text)
 				break
 			}
-			rewritten[fmt.Sprintf("%q\n", text)] = true
+			worded[fmt.Sprintf("%q\n", text)] = true
 		}
 	}
 	for _, part := range outsidePipelines {
@@ -192,7 +195,7 @@ func TestMessagesUseKeysOfFile(t *testing.T) {
 			t.Errorf("no message has %q any more", part)
 		}
 	}
-	testkit.Golden(t, "testdata/messages.txt", strings.Join(slices.Sorted(maps.Keys(rewritten)), ""))
+	testkit.Golden(t, "testdata/messages.txt", strings.Join(slices.Sorted(maps.Keys(worded)), ""))
 }
 
 // The scan cannot see a key that a check takes from a variable, so this test refuses each key.
@@ -228,16 +231,17 @@ func TestChecksUseKindsOfProblems(t *testing.T) {
 func TestRefusalsComeFromFields(t *testing.T) {
 	t.Parallel()
 	spec := fixture.Parse(t, fixture.FileWithSteps)
-	w := NewWording(spec, fixture.Expand(t, spec).End("copy"), fixture.NoTables)
+	w := NewWording(spec, fixture.Expand(t, spec).End("copy"))
 	unknown := func(near string) configdef.Problem {
 		return configdef.Problem{Kind: configdef.UnknownKey, Key: "a.b", Suggestion: near}
 	}
+	advice := configdef.Errorf("set %s", configdef.Ref("drop.enabled=true"))
 	for problem, want := range map[configdef.Problem]string{
 		configdef.Missing("connection.url"):           "A value is missing for the URL.",
 		configdef.Invalid("batch.size", "a: b", "no"): "Invalid value a: b for targets[0].config.batch.size: no",
 		configdef.Unusable("batch.size", "1", "no"):   "Invalid value for targets[0].config.batch.size: no",
 
-		configdef.Invalid("connection.url", "x", "set drop.enabled=true"): "set on_drop: drop",
+		configdef.InvalidBecause("connection.url", "x", advice): "set on_drop: drop",
 		unknown("table.shape"): "Unknown key: a.b. Did you mean targets[0].shape?",
 		unknown("batch.size"):  "Unknown key: a.b. Did you mean batch.size?",
 		unknown("topics"):      "Unknown key: a.b.",
@@ -253,38 +257,41 @@ func TestRefusalsComeFromFields(t *testing.T) {
 func TestAdvicePlacesKeysWithoutField(t *testing.T) {
 	t.Parallel()
 	spec := fixture.Parse(t, fixture.FileWithSteps)
-	w := NewWording(spec, fixture.Expand(t, spec).End("copy"), fixture.NoTables)
-	for fix, want := range map[string]string{
-		"set rounding.enabled=true":                   "takes rounding.enabled under targets[0].config.",
-		"set toast.mode=read in the source":           "takes toast.mode under the source's config.",
-		"raise function.instances.min":                "takes function.instances.min under targets[0].steps[0].config.",
-		"set drop.enabled=true":                       "set on_drop: drop",
-		"set rounding.enabled in the target's config": "in the target's config",
+	w := NewWording(spec, fixture.Expand(t, spec).End("copy"))
+	for key, want := range map[configdef.Ref]string{
+		"rounding.enabled=true":  "takes rounding.enabled under targets[0].config.",
+		"toast.mode=read":        "takes toast.mode under the source's config.",
+		"function.instances.min": "takes function.instances.min under targets[0].steps[0].config.",
+		"drop.enabled=true":      "set on_drop: drop",
+		"no.such.key":            "set no.such.key",
 	} {
-		if got := w.RewriteProblem(api.PipelineProblem{Fix: fix}).Fix; !strings.HasSuffix(got, want) {
+		fix := configdef.Phrasef("set %s", key)
+		if got := w.WordProblem(api.PipelineProblem{Fix: fix.Text}, fix.Mentions).Fix; !strings.HasSuffix(got, want) {
 			t.Errorf("%q became %q, want the end %q", fix, got, want)
 		}
 	}
 }
 
-func TestWordingKeepsTextOfUsers(t *testing.T) {
+func TestWordingChangesOnlyMarkedKeys(t *testing.T) {
 	t.Parallel()
 	spec := fixture.Parse(t, fixture.FileWithSteps)
-	w := NewWording(spec, fixture.Expand(t, spec).Members[0], func(name string) bool { return name == "database.port" })
-	for _, p := range []api.PipelineProblem{
-		{Message: "Table database.user has no key."},
-		{Message: "ERROR: the connector is worn (SQLSTATE P0001)"},
-		{Message: "The copy of database.port differs."},
-		{Message: "The copy of database.user differs.", Table: "database.user"},
-		{Message: `the table's value 'set database.user' or "in topic.prefix" is too long`},
-		{Message: "Key (name)=(database.user) exists. Failing row contains (database.user, in topic.prefix)."},
-		{Message: "cannot read in /etc/database.user or my.database.user or database.username"},
-		{Message: "Step 1 fails on table t: check database.user", Code: string(connectors.CodeStepFails)},
-		{Fix: "millrace pipeline confirm p rabbitmq.queue --target copy", Table: "rabbitmq.queue"},
-		{Fix: "check database.password"}, // the file has this key
+	w := NewWording(spec, fixture.Expand(t, spec).Members[0])
+	const key = "database.user"
+	for want, err := range map[string]error{
+		// An older release sends only a text.
+		"check database.user": errors.New("check " + key),
+		// The file has this key.
+		"check database.password": configdef.Errorf("check %s", configdef.Ref("database.password")),
+
+		"cannot read database.user: check database.user; check the URL's user": fmt.Errorf("cannot read %s: %w", key,
+			configdef.Errorf("%s; check %s", "check "+key, configdef.Ref(key))),
+		"Invalid value x for the URL's user: database.user is no name": configdef.AsError([]configdef.Problem{
+			configdef.Invalid(key, "x", key+" is no name"),
+		}),
 	} {
-		if got := w.RewriteProblem(p); got != p {
-			t.Errorf("%+v became %+v", p, got)
+		got := w.WordProblem(api.PipelineProblem{Message: configdef.PipelineText(err)}, configdef.MentionsOf(err))
+		if got != (api.PipelineProblem{Message: want}) {
+			t.Errorf("%q became %+v, want %q", err, got, want)
 		}
 	}
 }

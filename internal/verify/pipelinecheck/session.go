@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/supervisor"
+	"github.com/millrace/millrace/internal/pipeline/wording"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/derive"
 	"github.com/millrace/millrace/internal/verify/lockstep"
@@ -131,16 +132,21 @@ func (s *session) controller() controller { return controller{s.cluster.leader} 
 
 func (s *session) announce(step string) { s.step(func() string { return step }) }
 
-// explain returns the text of an error without the values of secret references. The error of a
-// connection gets the keys of the pipeline's file.
+// explain returns the text of an error without the values of secret references, and with the keys
+// of the pipeline's file. Only the error of a connection tells which end has named them.
 func (s *session) explain(err error) string {
-	text := configdef.PipelineText(err)
+	text, mentions := configdef.PipelineText(err), configdef.MentionsOf(err)
 	for _, e := range s.ends {
-		text = config.NewRedactor(e.Config).Text(text)
+		hide := config.NewRedactor(e.Config).Text
+		text, mentions = hide(text), mentions.Map(hide)
+	}
+	isOfConnection := false
+	for _, e := range s.ends {
+		isOfConnection = isOfConnection || errors.Is(err, e.err)
 	}
 	for _, e := range s.ends {
-		if errors.Is(err, e.err) {
-			text = status.Reword(s.pipeline, e.Member, text)
+		if !isOfConnection || errors.Is(err, e.err) {
+			text = wording.NewWording(s.pipeline.Spec, e.Member).Word(text, mentions)
 		}
 	}
 	return text
