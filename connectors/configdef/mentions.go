@@ -93,10 +93,13 @@ func Phrasef(format string, args ...any) (p Phrase) {
 // String returns the text.
 func (p Phrase) String() string { return p.Text }
 
-// Join returns the mentions of both.
+// joinedBytesMax bounds the work for an error that joins those of all records in a batch.
+const joinedBytesMax = 16 << 10
+
+// Join returns the mentions of both, or only m if that has reached 16 KiB.
 func (m Mentions) Join(other Mentions) Mentions {
 	switch {
-	case other.text == "", other == m:
+	case other.text == "", other == m, len(m.text) >= joinedBytesMax:
 		return m
 	case m.text == "":
 		return other

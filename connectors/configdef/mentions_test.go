@@ -75,3 +75,13 @@ func FuzzMentions(f *testing.F) {
 		}
 	})
 }
+
+func TestMentionsOfManyErrorsAreBounded(t *testing.T) {
+	var all []error
+	for i := range 10000 {
+		all = append(all, Errorf("record %d: set %s", i, Ref("a.b")))
+	}
+	if text, spans := MentionsOf(errors.Join(all...)).Split(); len(spans) == 0 || len(text) > 2*joinedBytesMax {
+		t.Errorf("got %d keys in %d bytes", len(spans), len(text))
+	}
+}

@@ -74,8 +74,8 @@ func (s *settings) serverProblems(v *survey) (out cdc.Refusals) {
 			fix = "upgrade to PostgreSQL 17, or copy the slot to standbys by other means and remove " + keySlotFailover
 		}
 		out.Add(connectors.CodeServerSetting, "", "",
-			"Slot %s is not a failover slot although %s is true, so a "+
-				"failover loses it", s.slot, configdef.Ref(keySlotFailover)).
+			"Slot %s is not a failover slot although %s is true, so a failover loses it", s.slot,
+				configdef.Ref(keySlotFailover)).
 			Advise("%s", fix)
 	}
 	return out
