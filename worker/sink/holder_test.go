@@ -34,7 +34,7 @@ func newTestHolder() (*holder, *hold) {
 
 func TestHoldKeepsMentionsOfItsCause(t *testing.T) {
 	hr, h := newTestHolder()
-	hr.catching = true
+	hr.catching, h.stop = true, endless
 	m := streamMessage("a", 5)
 	cause := configdef.Errorf("set %s: %s", configdef.Ref("a.b"), strings.Repeat("long ", 1000))
 	if err := hr.suspend(t.Context(), hr.tables.tableOf(m), m, cause); err != nil {
