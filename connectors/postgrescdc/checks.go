@@ -75,7 +75,7 @@ func (s *settings) serverProblems(v *survey) (out cdc.Refusals) {
 		}
 		out.Add(connectors.CodeServerSetting, "", "",
 			"Slot %s is not a failover slot although %s is true, so a failover loses it", s.slot,
-				configdef.Ref(keySlotFailover)).
+			configdef.Ref(keySlotFailover)).
 			Advise("%s", fix)
 	}
 	return out

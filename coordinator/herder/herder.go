@@ -679,6 +679,12 @@ func (sr *StatusReader) Progress(name string) (*api.Progress, error) {
 
 // BriefProgress is Progress without the connector's notices, which take most of its time.
 func (sr *StatusReader) BriefProgress(name string) (*api.Progress, error) {
+	return sr.progress(name, sr.taskProgress)
+}
+
+func (sr *StatusReader) progress(
+	name string, tasksOf func(*state.Connector, map[int32]unit) []api.TaskProgress,
+) (*api.Progress, error) {
 	c, err := sr.cluster.connector(name)
 	if err != nil {
 		return nil, err
@@ -688,7 +694,7 @@ func (sr *StatusReader) BriefProgress(name string) (*api.Progress, error) {
 		Name:  name,
 		Type:  typeOf(c),
 		State: units[state.PlanningHalf].state,
-		Tasks: sr.taskProgress(c, units),
+		Tasks: tasksOf(c, units),
 	}
 	if p, ok := connectors.Lookup(c.Config[config.ConnectorClass]); ok {
 		out.Type = string(p.Kind)

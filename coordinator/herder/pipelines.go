@@ -282,7 +282,7 @@ func (c pipelineCluster) Report(name string) stored.Report {
 		return stored.Report{}
 	}
 	units := c.cluster.units(connector)
-	tasks := c.status.taskProgress(connector, units)
+	tasks := c.status.wordedTasks(connector, units)
 	outdated := func(t api.TaskProgress) bool { return t.Epoch < connector.Generation }
 	return stored.Report{
 		Tasks: tasks, Problems: c.status.judge(connector, units),

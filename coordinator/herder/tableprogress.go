@@ -6,7 +6,6 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/function/workload"
-	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
@@ -23,7 +22,6 @@ func tableProgress(p *clusterv1.Progress) (tables []api.TableProgress, synced ma
 		tables = append(tables, api.TableProgress{
 			Source: t.Source, Table: t.Table, State: api.TableState(t.State), Cause: t.Cause,
 			RowsLoaded: t.RowsLoaded, Changes: t.Changes, LagMS: lag, ReloadedUnixMS: t.ReloadedUnixMs,
-			Mentions: health.MentionsOf(t.Mentions),
 		})
 	}
 	return tables, p.GetStreams().GetSynced()

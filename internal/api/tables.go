@@ -1,7 +1,5 @@
 package api
 
-import "github.com/millrace/millrace/connectors/configdef"
-
 // TableState is the state of one table in a sink.
 type TableState string
 
@@ -24,8 +22,6 @@ type TableProgress struct {
 	State TableState `json:"state"`
 	// Cause is the error that has suspended the table.
 	Cause string `json:"cause,omitempty"`
-	// Mentions has the keys that Cause names. Only the leader has it.
-	Mentions configdef.Mentions `json:"-"`
 	// RowsLoaded counts the rows of the latest snapshot, and Changes the records from the log.
 	RowsLoaded int64 `json:"rows_loaded"`
 	Changes    int64 `json:"changes"`

@@ -24,7 +24,7 @@ func (n *node) setUpComparisons() func(context.Context) {
 		IsWorker: slices.Contains(n.v.List(config.NodeRoles), "worker"),
 	}
 	s := pipelinecheck.New(pipelinecheck.Cluster{
-		Pipelines: pipelines.Live.All, Pause: pipelines.Rollout.Pause, Progress: h.StatusReader.BriefProgress,
+		Pipelines: pipelines.Live.All, Pause: pipelines.Rollout.Pause, Progress: h.StatusReader.WordedProgress,
 		Signal: h.ConnectorManager.Signal, Node: n.id, Workers: n.jobs, Status: pipelines.Monitor.Status,
 		MarkCutover: pipelines.Cutovers.MarkCutover, Store: results.Put, Log: log, Draft: pipelines.Planner.Draft,
 		Kafka: pipelines.Live.Kafka, StopConnector: pipelines.Cutovers.StopConnector,

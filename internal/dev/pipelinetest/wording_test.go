@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
@@ -72,5 +73,24 @@ func TestPlanNamesKeysAndLines(t *testing.T) {
 		if err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("%s\nwant an error with %q:\n%s", lines, want, out)
 		}
+	}
+}
+
+// The key must travel as data from the sink on a worker to the leader.
+func TestStatusWordsKeyOfSink(t *testing.T) {
+	t.Parallel()
+	source, n := postgresDatabase(t, "REPLICATION"), startNode(t)
+	execute(t, source.db, "CREATE TABLE t (id int PRIMARY KEY)")
+	service := httptest.NewServer(http.RedirectHandler("/moved", http.StatusMovedPermanently))
+	t.Cleanup(service.Close)
+	n.apply(fmt.Sprintf("pipeline: p\nsources: [{url: %q}]\ntargets: [{url: %q}]\n", source.url(), service.URL))
+	n.wait("p")
+	execute(t, source.db, "INSERT INTO t VALUES (1)")
+	const advice = "set the URL to that URL"
+	n.awaitStatus("p", advice)
+	var status api.PipelineStatus
+	check(t, api.NewClient(n.REST).Do(t.Context(), http.MethodGet, api.Prefix+"/pipelines/p/status", nil, &status))
+	if len(status.Tables) != 1 || !strings.Contains(status.Tables[0].Cause, advice) {
+		t.Errorf("want a table whose cause has %q, got %+v", advice, status.Tables)
 	}
 }

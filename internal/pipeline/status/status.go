@@ -85,9 +85,6 @@ func (o Observation) Tables() []api.PipelineTable {
 				if !selected(t.Table) {
 					continue
 				}
-				if t.Cause != "" {
-					t.Cause = o.wordingOf(m).Word(t.Cause, t.Mentions)
-				}
 				if sources := o.With(api.RoleSource); t.Source == "" && len(sources) == 1 { // the sink has had no event of it
 					t.Source = sources[0].Name
 				}
