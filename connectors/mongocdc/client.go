@@ -110,7 +110,8 @@ type lostError struct {
 	restored bool
 }
 
-func (e *lostError) Error() string        { return e.describe().Text + cdc.LeftoversByHand.Connector }
+func (e *lostError) Error() string { return e.describe().Text + cdc.LeftoversByHand.Connector }
+
 func (e *lostError) PipelineText() string { return e.describe().Text + cdc.LeftoversByHand.Pipeline }
 
 func (e *lostError) Mentions() configdef.Mentions { return e.describe().Mentions }
