@@ -99,7 +99,7 @@ func TestNamesInUse(t *testing.T) {
 	db.Query(t, "INSERT INTO own VALUES (1, 1, 0)")
 	sink := kitchen{config: configOf(db, db.Addr)}.sink(t, connectors.TaskContext{}, "table.replace.enabled", "false")
 	for want, src := range map[string]*record.Table{
-		"on_existing": shop("own", "id int"), keyVersion: shop("synced", "_version int"),
+		"table.replace.enabled=true": shop("own", "id int"), keyVersion: shop("synced", "_version int"),
 	} {
 		e := connectors.TableEvent{Kind: connectors.TableReloadBegun, Name: src.Name, Stream: true}
 		_, err := sink.FollowTable(t.Context(), e, &record.Record{Value: event(src, record.OpCreate, record.Int(1))})
