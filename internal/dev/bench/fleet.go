@@ -59,6 +59,8 @@ func fleetLoads(ctx context.Context, e *env, o options) error {
 type cpuLimit struct {
 	share         float64
 	withFunctions bool
+	// begins delays the limit until it is closed. It may be nil.
+	begins <-chan struct{}
 }
 
 // startFleet starts a coordinator, and workers that get their limit once they have started.
@@ -105,6 +107,13 @@ func startNode(ctx context.Context, f *fleet.Fleet, id string, args ...string) e
 // throttle suspends a node while it has used more than its share. Unlike a cgroup, that needs no root. As with a
 // cgroup's quota, a node can save the share of at most 100 ms.
 func throttle(ctx context.Context, n *fleet.Node, limit cpuLimit) error {
+	if limit.begins != nil {
+		select {
+		case <-limit.begins:
+		case <-ctx.Done():
+			return nil
+		}
+	}
 	var credit time.Duration
 	_, atStart, err := usageOf(n.PID())
 	used := map[int]time.Duration{n.PID(): atStart}

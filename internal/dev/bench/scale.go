@@ -63,7 +63,10 @@ func (t *trial) startShardedCopy(ctx context.Context, shards, workers int) (c *s
 		c.shards = append(c.shards, w)
 		spec.Sources = append(spec.Sources, api.PipelineSource{Name: fmt.Sprint("s", i), URL: w.from.url()})
 	}
-	nodes, err := t.env.startFleet(ctx, workers, cpuLimit{share: shardWorkerShare})
+	// One worker with its small share would need a minute to start all sources.
+	hasStarted := make(chan struct{})
+	defer close(hasStarted)
+	nodes, err := t.env.startFleet(ctx, workers, cpuLimit{share: shardWorkerShare, begins: hasStarted})
 	if err != nil {
 		return nil, err
 	}
