@@ -256,16 +256,36 @@ func (c *comparison) describe(ctx context.Context, name string) (*verify.Derived
 		for _, name := range own {
 			d.Columns, d.Key = append(d.Columns, record.Column{Name: name, Untyped: true}), own
 		}
+		d.Columns = append(d.Columns, c.untouchedColumns(ctx, name)...)
 	}
 	if d.ByKey = c.keepsKeys(name) && len(own) > 0 && r.source.DB != nil && !c.joinsLargePart(); d.ByKey {
 		d.Key = own // in the order of the index
-		d.Shortcut = r.shortcut(c.from, d.Columns)
+		if x.columns != nil {
+			d.Shortcut = r.shortcut(c.from, d.Columns)
+		}
 	}
 	version := x.version
 	if _, ok := r.source.Task.(contract.KeyScanner); ok && c.keepsKeys(name) && len(r.Inputs(name)) == 1 {
 		d.Lookup = func(keys contract.Keys) *verify.Derived { return c.withRead(new(*d), version, keys) }
 	}
 	return c.withRead(d, version, contract.Keys{}), nil
+}
+
+// untouchedColumns returns the columns outside the key that a copy must have although no row has
+// passed the steps yet, because no step can change them.
+func (c *comparison) untouchedColumns(ctx context.Context, name string) (columns []record.Column) {
+	r, t := c.route, c.from
+	if !c.keepsKeys(name) {
+		return nil
+	}
+	key := r.keyOf(t.Table)
+	for _, column := range t.Table.Columns {
+		isOwn := !slices.Contains(r.source.Source.Added, column.Name) && r.source.Captures(t.Table, column.Name)
+		if isOwn && !slices.Contains(key, column.Name) && r.keeps(ctx, t, len(r.steps), []string{column.Name}) {
+			columns = append(columns, column)
+		}
+	}
+	return columns
 }
 
 // withRead sets the Read of a description with a version. keys may limit it.

@@ -31,3 +31,22 @@ func TestKeyCheckDoubtsExtraRowsIfKeysMayChange(t *testing.T) {
 		}
 	}
 }
+
+// Without results, only the steps' text tells which columns the copy must have.
+func TestEmptyCopyLacksAColumn(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	c := newCopies(t, "postgres", "postgres", "int", 3, map[string]string{"column.exclude.list": ".*born"})
+	execute(t, c.to, "CREATE TABLE narrow (id int PRIMARY KEY, n int, email varchar(80), total decimal(9,2))")
+	const dropsAll, lacks, equal = "row.n < 0;", "0 [] [the copy lacks column phone]", "0 [] []"
+	for mappings, want := range map[string]string{
+		`row.change("email", "***")`:   lacks,
+		`row.without("email")`:         lacks,
+		`row.without("phone")`:         equal,
+		`row.rename("phone", "added")`: equal,
+		`{"id": row.id, "n": row.n}`:   equal,
+	} {
+		if got, _ := c.compare(t, "narrow", dropsAll+mappings, 50, false); got[0] != want {
+			t.Errorf("%s: got %q, want %q", mappings, got, want)
+		}
+	}
+}
