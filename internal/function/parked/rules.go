@@ -79,13 +79,13 @@ func (s SuspendedRows) String() string {
 
 // Finding returns the problem for the status of a pipeline.
 func (s SuspendedRows) Finding(pipeline string) connectors.Finding {
-	correct := "Correct the step"
+	correct := "Correct the step. If the row is still suspended afterwards, run " // an edit retries it
 	if s.InInput {
-		correct = "Correct the cause before Kafka deletes the changes"
+		correct = "Correct the cause before Kafka deletes the changes, then run "
 	}
 	return connectors.Finding{
 		Code: connectors.CodeRowsParked, Table: s.Table, Message: s.String(),
-		Fix: correct + ", then run " + shell.Command(RetryCommand, pipeline, s.Table) + "\n" +
+		Fix: correct + shell.Command(RetryCommand, pipeline, s.Table) + "\n" +
 			"If the row is wrong, correct it at the source, and discard its failed change with " +
 			SkipRowCommand(pipeline, s.Table, s.Row),
 	}
