@@ -81,7 +81,8 @@ func (r tableRun) requireIdleMinute(statementsMax int, servers map[string]reques
 		}
 		logins := now[loginRequest] - before[name][loginRequest]
 		r.t.Logf("%s: %d statements, %d logins%s", name, requests-logins, logins, list)
-		if requests-logins > statementsMax || logins > 1 {
+		const statementsOfLogin = 4 // they set the session up, and ask for the end of the log
+		if requests-logins > statementsMax+logins*statementsOfLogin || logins > 1 {
 			r.t.Errorf("%s: want at most %d statements and one login", name, statementsMax)
 		}
 	}
