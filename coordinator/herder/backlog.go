@@ -13,7 +13,7 @@ func recentWorkOf(w *clusterv1.RecentWork) *api.RecentWork {
 		SpanMS: w.SpanMs, SourceMS: w.SourceMs, StepMS: w.StepMs, KafkaMS: w.KafkaMs, TargetMS: w.TargetMs,
 		RateLimitMS: w.RateLimitMs, RecordsIn: w.RecordsIn, LagMS: w.LagMs, Backlog: w.Backlog,
 		BacklogUnit: api.BacklogUnit(w.BacklogUnit), TrendMS: w.TrendMs, BacklogChange: w.BacklogChange,
-		ReadLagMS: w.ReadLagMs,
+		ReadLagMS: w.ReadLagMs, RecordsPerSecond: w.RecordsPerSecond,
 	}
 }
 

@@ -57,6 +57,8 @@ type RecentWork struct {
 	TargetMS    int64  `json:"target_ms"`
 	RateLimitMS int64  `json:"rate_limit_ms"`
 	RecordsIn   uint64 `json:"records_in"`
+	// RecordsPerSecond is the mean rate of RecordsIn over about 20 seconds.
+	RecordsPerSecond float64 `json:"records_per_second,omitempty"`
 	// LagMS is the age of the changes that the task works on, or 0 if it waits for new ones.
 	LagMS int64 `json:"lag_ms"`
 	// ReadLagMS is the age that a source's latest changes had when it read them.

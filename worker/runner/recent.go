@@ -145,6 +145,6 @@ func (r *recentWork) report(live *Live, m *clusterv1.Progress) *clusterv1.Recent
 		SpanMs: w.SpanMS, SourceMs: w.SourceMS, StepMs: w.StepMS, KafkaMs: w.KafkaMS, TargetMs: w.TargetMS,
 		RateLimitMs: w.RateLimitMS, RecordsIn: w.RecordsIn, LagMs: w.LagMS, Backlog: w.Backlog,
 		BacklogUnit: string(w.BacklogUnit), TrendMs: w.TrendMS, BacklogChange: w.BacklogChange,
-		ReadLagMs: r.readLagMS,
+		ReadLagMs: r.readLagMS, RecordsPerSecond: w.RecordsPerSecond,
 	}
 }

@@ -233,8 +233,11 @@ func (r Route) loadBacklog(all []Connector) *api.PipelineBacklog {
 // must be older than the time over which that rate was measured.
 func (r Route) canEstimate(rowsPerMS float64) bool {
 	const spansMin = 1.5
+	// With fewer rows in the longer span, they are probably changes, and the load has paused.
+	const rowsMin = 100
+	isLoad := rowsPerMS*float64(trendSpan.Milliseconds()) >= rowsMin
 	isSteady := float64(r.RowsRead) >= spansMin*rowsPerMS*float64(workSpan.Milliseconds())
-	return isSteady && r.RowsLeft > 0 && rowsPerMS > 0
+	return isSteady && r.RowsLeft > 0 && isLoad
 }
 
 func named(all []Connector, name string) Connector {
@@ -244,11 +247,13 @@ func named(all []Connector, name string) Connector {
 	return Connector{}
 }
 
-// rowsPerMS returns the rate of all tasks of a source, or 0 if it is not known yet.
+// rowsPerMS returns the rate of all tasks of a source, or 0 if it is not known yet. A paced load
+// reads in bursts, between which the last seconds have only the changes of other tables. The longer
+// mean then counts.
 func (c Connector) rowsPerMS() (rate float64) {
 	for _, t := range c.Tasks {
 		if w := t.Recent; w != nil && w.SpanMS >= shortestTrend.Milliseconds() {
-			rate += float64(w.RecordsIn) / float64(w.SpanMS)
+			rate += max(float64(w.RecordsIn)/float64(w.SpanMS), w.RecordsPerSecond/1000)
 		}
 	}
 	return rate

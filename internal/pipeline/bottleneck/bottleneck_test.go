@@ -193,3 +193,29 @@ func TestEstimateAfterABurst(t *testing.T) {
 		t.Errorf("%d samples are kept", len(h.samples))
 	}
 }
+
+// The source reads a burst of a paced load now and then, and a change of another table every four seconds.
+func TestEstimateOfALoadInBursts(t *testing.T) {
+	const rows, rowsPerSecond = 1_000_000, 500
+	for _, pause := range []int64{8, 40} {
+		var h History
+		estimates := 0
+		for second := range int64(200) {
+			read := second / pause * pause * rowsPerSecond
+			recent := h.Add(Sample{At: time.Unix(second, 0), RecordsIn: uint64(read + second/4)})
+			source := Connector{Role: api.RoleSource, Tasks: []api.TaskProgress{{State: "RUNNING", Recent: recent}}}
+			route := Route{Connectors: []Connector{source}, IsLoading: true, RowsRead: read, RowsLeft: rows - read}
+			b := Find([]Route{route}, nil)
+			if b.Trend != api.TrendCatchingUp {
+				continue
+			}
+			estimates++
+			if left := 1000 * (rows - read) / rowsPerSecond; b.CatchUpMS > 2*left {
+				t.Fatalf("pause %d s, second %d: the estimate is %d ms, but %d are left", pause, second, b.CatchUpMS, left)
+			}
+		}
+		if estimates < 50 {
+			t.Errorf("pause %d s: only %d estimates", pause, estimates)
+		}
+	}
+}

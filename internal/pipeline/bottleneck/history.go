@@ -52,7 +52,17 @@ func (h *History) Add(now Sample) *api.RecentWork {
 		RateLimitMS: since(now.Waits.RateLimit, from.Waits.RateLimit), RecordsIn: now.RecordsIn - from.RecordsIn,
 		LagMS: now.LagMS, Backlog: now.Backlog, BacklogUnit: now.Unit,
 		TrendMS: now.At.Sub(start.At).Milliseconds(), BacklogChange: now.Backlog - start.Backlog,
+		RecordsPerSecond: meanRate(h.samples[0], now),
 	}
+}
+
+// meanRate returns the records a second between two samples, or 0 if they are too close.
+func meanRate(from, to Sample) float64 {
+	span := to.At.Sub(from.At)
+	if span < shortestTrend {
+		return 0
+	}
+	return float64(to.RecordsIn-from.RecordsIn) / span.Seconds()
 }
 
 // before returns the index of the last sample that is not after a time, or 0.

@@ -4329,8 +4329,10 @@ type RecentWork struct {
 	TrendMs       int64                  `protobuf:"varint,11,opt,name=trend_ms,json=trendMs,proto3" json:"trend_ms,omitempty"`
 	BacklogChange int64                  `protobuf:"varint,12,opt,name=backlog_change,json=backlogChange,proto3" json:"backlog_change,omitempty"`
 	ReadLagMs     int64                  `protobuf:"varint,13,opt,name=read_lag_ms,json=readLagMs,proto3" json:"read_lag_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The mean rate of records_in over a longer time than span_ms.
+	RecordsPerSecond float64 `protobuf:"fixed64,14,opt,name=records_per_second,json=recordsPerSecond,proto3" json:"records_per_second,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RecentWork) Reset() {
@@ -4450,6 +4452,13 @@ func (x *RecentWork) GetBacklogChange() int64 {
 func (x *RecentWork) GetReadLagMs() int64 {
 	if x != nil {
 		return x.ReadLagMs
+	}
+	return 0
+}
+
+func (x *RecentWork) GetRecordsPerSecond() float64 {
+	if x != nil {
+		return x.RecordsPerSecond
 	}
 	return 0
 }
@@ -5582,7 +5591,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"is_stalled\x18\x05 \x01(\bR\tisStalled\x12\x1d\n" +
 	"\n" +
-	"is_reading\x18\x06 \x01(\bR\tisReading\"\x8c\x03\n" +
+	"is_reading\x18\x06 \x01(\bR\tisReading\"\xba\x03\n" +
 	"\n" +
 	"RecentWork\x12\x17\n" +
 	"\aspan_ms\x18\x01 \x01(\x03R\x06spanMs\x12\x1b\n" +
@@ -5599,7 +5608,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	" \x01(\tR\vbacklogUnit\x12\x19\n" +
 	"\btrend_ms\x18\v \x01(\x03R\atrendMs\x12%\n" +
 	"\x0ebacklog_change\x18\f \x01(\x03R\rbacklogChange\x12\x1e\n" +
-	"\vread_lag_ms\x18\r \x01(\x03R\treadLagMs\"\xc1\x02\n" +
+	"\vread_lag_ms\x18\r \x01(\x03R\treadLagMs\x12,\n" +
+	"\x12records_per_second\x18\x0e \x01(\x01R\x10recordsPerSecond\"\xc1\x02\n" +
 	"\fFunctionLoad\x12\x18\n" +
 	"\abacklog\x18\x01 \x01(\x03R\abacklog\x12&\n" +
 	"\x0fcalls_in_flight\x18\x02 \x01(\x05R\rcallsInFlight\x12N\n" +
