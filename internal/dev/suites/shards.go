@@ -269,7 +269,7 @@ var pipelineShards = []suite{
 			TestAdviceWorks TestEachCodeHasAdviceCase TestBlockerIsNamed TestTableStates TestShardRollout
 			TestOutputOfHealthyPipeline TestPlanShowsEventTriggerInSource TestSuspendedTableNamesNoTopic
 			TestStatusAndLogsOfJoins TestSurveyListsTablesBesideAnUnreadableOne TestPlanNamesKeysAndLines
-			TestStatusNamesTheLimit TestLoadWaitsForATarget TestChangesOvertakeAReload`},
+			TestStatusNamesTheLimit TestLoadWaitsForATarget TestChangesOvertakeAReload TestStatusWordsKeyOfSink`},
 	},
 	{
 		name: "comparisons", subject: "comparisons, checks of recent changes, and their cost",
