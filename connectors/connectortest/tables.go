@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/millrace/millrace/connectors"
@@ -139,8 +140,25 @@ func normalized(values []string) []string {
 	return out
 }
 
-// NewNotes returns empty notes in memory, for one goroutine.
-func NewNotes() connectors.Notes { return memoryNotes{} }
+// NewNotes returns empty notes in memory. Several tasks may share them.
+func NewNotes() connectors.Notes { return &sharedNotes{notes: memoryNotes{}} }
+
+type sharedNotes struct {
+	mu    sync.Mutex // guards: notes
+	notes memoryNotes
+}
+
+func (n *sharedNotes) Load(ctx context.Context) (map[string]json.RawMessage, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.notes.Load(ctx)
+}
+
+func (n *sharedNotes) Save(ctx context.Context, notes ...connectors.Note) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.notes.Save(ctx, notes...)
+}
 
 type memoryNotes map[string]json.RawMessage
 

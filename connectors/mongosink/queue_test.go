@@ -19,6 +19,7 @@ import (
 // seating is a pipeline's mirror with a user's unique index.
 type seating struct {
 	*mirrored
+	mu       sync.Mutex // guards: findings, while two tasks run
 	findings []connectors.Finding
 }
 
@@ -39,6 +40,8 @@ func (s *seating) reopen(task, tasks int) {
 	s.m, tc.Task, tc.Tasks = &mirror{}, task, tasks
 	tc.Findings = func(check string, found []connectors.Finding) {
 		if check == "waiting documents" {
+			s.mu.Lock()
+			defer s.mu.Unlock()
 			s.findings = found
 		}
 	}
