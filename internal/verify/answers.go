@@ -25,7 +25,7 @@ const (
 type answers struct {
 	mu    sync.Mutex // guards: all below, because a comparison reads both sides at once
 	known map[question]*answer
-	// misses counts the reads that had no answer yet, and failures those that will never have one.
+	// misses counts unsent reads. failures counts failed or truncated reads.
 	misses, failures int
 	// bytes is the size of all answers.
 	bytes int

@@ -97,7 +97,7 @@ func (r *RowReader[K, P, T]) ReadFirstRows(ctx context.Context, list []contract.
 	return out.batch.Size, err
 }
 
-// lookUpAll looks up the selected tables that are not known yet. It leaves out those that fail.
+// lookUpAll caches the definitions of the selected tables. It skips a table whose lookup fails.
 func (r *RowReader[K, P, T]) lookUpAll(ctx context.Context, c Conn[K, P, T], list []contract.Selection) error {
 	var ids []K
 	isListed := map[K]bool{}
