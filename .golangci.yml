@@ -141,6 +141,8 @@ linters:
         text: .
       - path: ^connectors/postgrescdc/(publication|slotcheck)\.go$
         text: .
+      - path: ^coordinator/herder/(clusterview|connectormanager|status|validator)\.go$
+        text: .
       - path: ^internal/dev/archtest/rules\.go$
         text: .
       - linters: [lll]

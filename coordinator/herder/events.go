@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace/millrace/coordinator/session"
 	"github.com/millrace/millrace/coordinator/state"
+	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
 )
@@ -56,6 +57,27 @@ type eventStore struct {
 	topicWriter
 	cluster  clusterView
 	optional optionalCluster
+}
+
+// Events returns what has happened to a connector's tasks, oldest first. It never waits for Kafka.
+func (eh *EventHistory) Events(name string) (*api.Events, error) {
+	if _, err := eh.cluster.connector(name); err != nil {
+		return nil, err
+	}
+	log := eh.optional.eventLog()
+	term, _ := log.Term()
+	out := &api.Events{Name: name, Events: []api.Event{}, SinceUnixMS: term.Since.UnixMilli(), Restored: term.Restored}
+	for _, e := range log.Events(name) {
+		x := api.Event{
+			AtUnixMS: e.At.UnixMilli(), Worker: e.Worker, Epoch: e.Epoch, Event: string(e.Kind),
+			Attempt: e.Attempt, MaxAttempts: e.Limit, Detail: e.Detail,
+		}
+		if e.Task != state.PlanningHalf {
+			x.Task = &e.Task
+		}
+		out.Events = append(out.Events, x)
+	}
+	return out, nil
 }
 
 // keepEvents reads the events of earlier leaders and stores new ones, while this node leads. It returns when ctx ends.

@@ -219,7 +219,7 @@ func TestChecksUseKindsOfProblems(t *testing.T) {
 	allowed := []string{
 		"connectors/configdef/problem.go",
 		"internal/config/node.go", "internal/config/security.go", // the node's own settings
-		"coordinator/herder/herder.go", // a null in a request
+		"coordinator/herder/validator.go", // a null in a request
 	}
 	for _, m := range scanMessages(t) {
 		if strings.Contains(m.Text, " for configuration ") && !slices.Contains(allowed, m.File) {
