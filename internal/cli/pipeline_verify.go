@@ -167,9 +167,12 @@ func printProofs(w io.Writer, tables []api.TableProof, all bool) {
 			equal++
 		}
 		result := strings.TrimSuffix(resultName(t.Result)+": "+t.Reason, ": ")
-		if t.Repaired && t.RepairedRows > 0 {
+		switch {
+		case t.Repaired && t.RepairedRows == 1:
+			result += " after a repair of 1 row"
+		case t.Repaired && t.RepairedRows > 1:
 			result += fmt.Sprintf(" after a repair of %d rows", t.RepairedRows)
-		} else if t.Repaired {
+		case t.Repaired:
 			result += " after a reload"
 		}
 		if t.KeptRows > 0 {
