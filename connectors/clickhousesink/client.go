@@ -180,7 +180,7 @@ func (c *client) post(ctx context.Context, params url.Values, body []byte) (*htt
 				Pipeline:  ": use clickhouse+http:// in the URL, or use its TLS port, usually 8443",
 			})
 		}
-		return nil, connectors.Retriable(fmt.Errorf("the server at %s does not answer: %w", c.url, err))
+		return nil, connectors.Retriable(webclient.Unreachable("the server at "+c.url, err))
 	}
 	return resp, nil
 }

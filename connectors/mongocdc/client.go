@@ -156,7 +156,7 @@ func explain(err error) error {
 	case hasCode(err, codeNotReplicaSet):
 		return fmt.Errorf("the server is not a replica set and has no change streams: start it with --replSet and run rs.initiate(): %w", err)
 	case errors.As(err, &selection), errors.As(err, &again) && again.Retryable(), mongo.IsNetworkError(err), mongo.IsTimeout(err), errors.Is(err, context.DeadlineExceeded):
-		return connectors.Retriable(fmt.Errorf("the server does not answer: %w", err))
+		return connectors.Retriable(mongoclient.Unreachable(keyURI, err))
 	}
 	var labelled mongo.LabeledError
 	if errors.As(err, &labelled) && (labelled.HasErrorLabel("ResumableChangeStreamError") || labelled.HasErrorLabel("RetryableWriteError") || labelled.HasErrorLabel("TransientTransactionError")) {

@@ -153,7 +153,7 @@ func explain(err error) error {
 	case mongoclient.HasCode(err, 13):
 		return fmt.Errorf("the user lacks a privilege: grant it readWrite on the database: %w", err)
 	case mongo.IsNetworkError(err), mongo.IsTimeout(err), errors.Is(err, context.DeadlineExceeded), strings.Contains(err.Error(), "server selection error"):
-		return connectors.Retriable(fmt.Errorf("the server does not answer: %w", err))
+		return connectors.Retriable(mongoclient.Unreachable(keyURI, err))
 	case errors.As(err, &labelled) && (labelled.HasErrorLabel("RetryableWriteError") || labelled.HasErrorLabel("TransientTransactionError")):
 		return connectors.Retriable(err)
 	case mongoclient.HasCode(err, mongoclient.TransientCodes...):

@@ -87,5 +87,5 @@ func explain(err error) error {
 	case errors.Is(err, packets.ErrorRefusedIDRejected), errors.Is(err, packets.ErrorRefusedBadProtocolVersion):
 		return err
 	}
-	return connectors.Retriable(fmt.Errorf("the broker does not answer: %w", err))
+	return connectors.Retriable(queue.Unreachable("the broker", err))
 }

@@ -2,6 +2,7 @@ package natsqueue
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"strings"
@@ -108,6 +109,8 @@ func explain(err error) error {
 		return err
 	case errors.As(err, &api) && api.Code < 500 && api.Code != 409: // 409: an earlier attempt is still under way in the cluster
 		return err
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return connectors.Retriable(queue.Unreachable("the server", err))
 	}
 	return connectors.Retriable(err)
 }

@@ -160,7 +160,7 @@ func explain(err error) error {
 		return err
 	}
 	if !errors.As(err, &said) || errors.Is(err, amqp.ErrClosed) {
-		return connectors.Retriable(fmt.Errorf("the server does not answer: %w", err))
+		return connectors.Retriable(queue.Unreachable("the server", err))
 	}
 	switch said.Code {
 	case amqp.AccessRefused:

@@ -88,7 +88,7 @@ func explain(err error) error {
 	var answer redis.Error
 	var n net.Error
 	if !errors.As(err, &answer) || errors.As(err, &n) {
-		return connectors.Retriable(fmt.Errorf("the server does not answer: %w", err))
+		return connectors.Retriable(queue.Unreachable("the server", err))
 	}
 	text := strings.TrimPrefix(err.Error(), "ERR ")
 	word, _, _ := strings.Cut(text, " ")

@@ -161,7 +161,7 @@ func (c *client) send(ctx context.Context, method, path string, body []byte) ([]
 		if strings.Contains(err.Error(), "HTTP response to HTTPS client") {
 			return nil, configdef.Errorf("%s does not use TLS: use http:// in %s", base, configdef.Ref(keyURL))
 		}
-		return nil, connectors.Retriable(fmt.Errorf("%s does not answer: %w", base, err))
+		return nil, connectors.Retriable(webclient.Unreachable(base, err))
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, responseMax+1))

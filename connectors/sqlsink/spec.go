@@ -17,7 +17,7 @@ const (
 	URL             = "connection.url"
 	User            = "connection.user"
 	Password        = "connection.password"
-	SSLMode         = "connection.ssl.mode"
+	SSLMode         = sqldb.KeySSLMode
 	SSLCA           = "connection.ssl.ca"
 	SSLCert         = "connection.ssl.cert"
 	SSLKey          = "connection.ssl.key"

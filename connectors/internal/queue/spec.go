@@ -48,6 +48,9 @@ var rowEffects = configdef.RowEffects{
 
 var tlsKeys = clienttls.Keys{CA: SSLCA, Cert: SSLCert, Key: SSLKey}
 
+// Unreachable words the failure of a connection, as clienttls.Keys.Unreachable does.
+func Unreachable(server string, err error) error { return tlsKeys.Unreachable(server, err) }
+
 // Server says what a system's addresses are like.
 type Server struct {
 	// Schemes of its URLs, and whether they mean TLS.

@@ -107,6 +107,9 @@ func TLS(ca, cert, key string) (*tls.Config, error) { return tlsKeys.Files(ca, c
 
 var tlsKeys = clienttls.Keys{CA: SSLCA, Cert: SSLCert, Key: SSLKey}
 
+// Unreachable words the failure of a connection, as clienttls.Keys.Unreachable does.
+func Unreachable(server string, err error) error { return tlsKeys.Unreachable(server, err) }
+
 // New makes a client of parsed values. It reads the certificates and does no other I/O.
 func New(v configdef.Values) (*Client, error) {
 	headers, err := ParseHeaders(v.String(Headers), v.String(HeaderSeparator))
@@ -227,7 +230,7 @@ func (c *Client) send(ctx context.Context, q Request) (*Response, error) {
 		if err = hideURL(err); connected.Load() {
 			err = &BrokenError{err}
 		}
-		return nil, fmt.Errorf("%s does not answer: %w", c.shown(q.URL), err)
+		return nil, Unreachable(c.shown(q.URL), err)
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, c.max+1))

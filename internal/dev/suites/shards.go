@@ -269,7 +269,8 @@ var pipelineShards = []suite{
 			TestAdviceWorks TestEachCodeHasAdviceCase TestBlockerIsNamed TestTableStates TestShardRollout
 			TestOutputOfHealthyPipeline TestPlanShowsEventTriggerInSource TestSuspendedTableNamesNoTopic
 			TestStatusAndLogsOfJoins TestSurveyListsTablesBesideAnUnreadableOne TestPlanNamesKeysAndLines
-			TestStatusNamesTheLimit TestLoadWaitsForATarget TestChangesOvertakeAReload TestStatusWordsKeyOfSink`},
+			TestStatusNamesTheLimit TestLoadWaitsForATarget TestChangesOvertakeAReload TestStatusWordsKeyOfSink
+			TestPlanExplainsCertificatesOfTargets`},
 	},
 	{
 		name: "comparisons", subject: "comparisons, checks of recent changes, and their cost",

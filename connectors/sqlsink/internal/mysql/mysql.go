@@ -504,7 +504,11 @@ func (m *mysqlDatabase) Explain(err error) error {
 		if m.Judge(err) == sqldb.Refused {
 			return err
 		}
-		return fmt.Errorf("the database at %s does not answer: %w", c.Addr, err)
+		if errors.Is(err, mysql.ErrNoTLS) {
+			return configdef.Errorf("the database at %s does not support TLS; enable it on the server, or set %s: %w",
+				c.Addr, configdef.Ref(sqldb.KeySSLMode+"=disabled"), err)
+		}
+		return tlsKeys.Unreachable("the database at "+c.Addr, err)
 	}
 	switch me.Number {
 	case 1045, 1698:

@@ -19,6 +19,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/clienttls"
 	"github.com/millrace/millrace/connectors/internal/postgres"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/internal/takeover"
@@ -426,7 +427,8 @@ func (p *pgDatabase) Explain(err error) error {
 		if p.Judge(err) == sqldb.Lasting {
 			return configdef.Errorf("%s: %w", configdef.Ref(sqldb.KeyURL), err)
 		}
-		return fmt.Errorf("the database at %s does not answer: %w", p.at, err)
+		authority := configdef.Phrasef("sslrootcert in %s", configdef.Ref(sqldb.KeyURL))
+		return clienttls.Unreachable("the database at "+p.at, authority, err)
 	}
 	switch pe.Code {
 	case "28P01", "28000":

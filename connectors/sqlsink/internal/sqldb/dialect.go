@@ -129,6 +129,7 @@ type Syntax interface {
 // The keys that the dialects' messages name.
 const (
 	KeyURL         = "connection.url"
+	KeySSLMode     = "connection.ssl.mode"
 	KeySSLCA       = "connection.ssl.ca"
 	KeySSLCert     = "connection.ssl.cert"
 	KeySSLKey      = "connection.ssl.key"
