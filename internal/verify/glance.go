@@ -18,8 +18,8 @@ const (
 	// glanceRounds allows for a sample, the columns of both sides, two questions about the servers, the
 	// rules of expiry, the rows, and a second start after the steps have returned a new column.
 	glanceRounds = 10
-	// stageTimeout bounds the comparisons of a round, and then its reads. A locked table or a slow
-	// function thus ends the glance only for the tables that wait behind it.
+	// stageTimeout bounds the comparisons of one round, and separately its reads. After a timeout, the
+	// unfinished tables get no result. It is shorter than the time after which a sweep counts as stuck.
 	stageTimeout = 15 * time.Second
 )
 
@@ -35,7 +35,11 @@ var (
 // in the next round if a read has had no answer yet. The result of the last call counts only if
 // isAnswered is set for the table, because a comparison may overlook a failed read. A glance neither
 // paces nor waits for changes.
+//
+// A glance can last several times stageTimeout, so it calls mayContinue between its stages. If that
+// returns false, the unfinished tables get no result.
 func Glance(ctx context.Context, n int, compare func(ctx context.Context, at int, glimpse *Glimpse),
+	mayContinue func() bool,
 ) (isAnswered []bool) {
 	known := newAnswers()
 	defer known.close()
@@ -60,16 +64,19 @@ func Glance(ctx context.Context, n int, compare func(ctx context.Context, at int
 			}
 		}
 		cancel()
-		if len(waiting) == 0 || round == glanceRounds {
+		if len(waiting) == 0 || round == glanceRounds || !mayContinue() {
 			return isAnswered
 		}
 		open = waiting
 		known.send(ctx)
+		if !mayContinue() {
+			return isAnswered
+		}
 	}
 }
 
-// CanGlance reports whether a glance can read the table. A scanner without lookups reads files, or the
-// rows of all shards.
+// CanGlance reports whether a glance can read the table. It excludes scanners without lookups, because
+// they read whole files or the rows of all shards.
 func (p Place) CanGlance() bool { return p.QueryAll != nil || p.Reader != nil || p.Lookup != nil }
 
 // glanceOnce replaces the walk in a glance. It returns nil only if the first read finds no difference.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/connectors"
@@ -24,6 +25,8 @@ func (d *database) glancePlace() func(table string) Place {
 	}
 }
 
+func always() bool { return true }
+
 // glanceAt returns a report for each comparison that a glance has finished, and nil for the others.
 func glanceAt(t *testing.T, list []Options) []*Report {
 	reports := make([]*Report, len(list))
@@ -33,7 +36,7 @@ func glanceAt(t *testing.T, list []Options) []*Report {
 		if report, err := New(o).Run(ctx); err == nil {
 			reports[at] = report
 		}
-	})
+	}, always)
 	for at := range reports {
 		if !isAnswered[at] {
 			reports[at] = nil
@@ -100,6 +103,29 @@ func TestGlance(t *testing.T) {
 	}
 }
 
+// The leader takes a sweep for stuck if it does not hear from it after each stage.
+func TestGlanceAsksBetweenStages(t *testing.T) {
+	for allowed, want := range []string{"compare ask", "compare ask read ask", "compare ask read ask compare"} {
+		var stages []string
+		read := func(context.Context, *answer) error {
+			stages = append(stages, "read")
+			return nil
+		}
+		asked := 0
+		isAnswered := Glance(t.Context(), 1, func(_ context.Context, at int, g *Glimpse) {
+			stages = append(stages, "compare")
+			_, _ = g.answers.request(question{at, "rows"}, read)
+		}, func() bool {
+			stages = append(stages, "ask")
+			asked++
+			return asked <= allowed
+		})
+		if got := strings.Join(stages, " "); got != want || isAnswered[0] != (allowed == 2) {
+			t.Errorf("with %d stages allowed: got %q and the result %v, want %q", allowed, got, isAnswered[0], want)
+		}
+	}
+}
+
 // A comparison may overlook a failed read, as when it looks for the cause of a missing copy.
 func TestGlanceRejectsResultsOfFailedReads(t *testing.T) {
 	fetches := []func(context.Context, *answer) error{
@@ -114,7 +140,7 @@ func TestGlanceRejectsResultsOfFailedReads(t *testing.T) {
 		}
 		endless := fmt.Sprint("question ", len(g.answers.known))
 		_, _ = g.answers.request(question{at, endless}, fetches[0])
-	})
+	}, always)
 	if want := []bool{true, false, false, false}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -23,8 +23,8 @@ const (
 	requestWeight = 5
 	// spareRows lets a table be larger than twice its estimate. A glance reads no more of it.
 	spareRows = 100
-	// unpacedGlanceRows replaces chunkRows where no rate applies. A row that the glance keeps in memory
-	// then counts keptRowWeight times as much as one that a server adds to a checksum.
+	// unpacedGlanceRows limits the rows of a glance without a rate. A row kept in memory counts as
+	// keptRowWeight rows; a row in a server's checksum counts as one.
 	unpacedGlanceRows = 200_000
 	keptRowWeight     = 10
 	// keptBytesMax is the estimated size of the largest table whose rows a glance keeps in memory.
@@ -35,7 +35,7 @@ const (
 type glanced struct {
 	// attempt is nil unless the glance has found no difference.
 	attempt *attempt
-	// unpaidRows estimates the rows that it has read, until they are counted against the rate.
+	// unpaidRows estimates the rows that the glance has read. takeAttempt counts them against the rate.
 	unpaidRows int64
 }
 
@@ -121,14 +121,15 @@ func (s *session) glanceAt(ctx context.Context, pairs []*pair) {
 		}
 	}()
 	attempts := make([]attempt, len(pairs))
-	isAnswered := verify.Glance(ctx, len(pairs), func(ctx context.Context, at int, glimpse *verify.Glimpse) {
+	compare := func(ctx context.Context, at int, glimpse *verify.Glimpse) {
 		p, a := pairs[at], &attempts[at]
 		own.glance.glimpse, own.glance.chunkRows = glimpse, int(2*p.glanced.unpaidRows+spareRows)
 		*a = own.newAttempt(p)
 		a.AsOfUnixMS = asOf
 		own.compareCopy(ctx, a, p.Pair)
 		a.work = nil // it has only the glance's answers
-	})
+	}
+	isAnswered := verify.Glance(ctx, len(pairs), compare, func() bool { return s.awaitSweep(ctx, pairs[0]) })
 	for at, p := range pairs {
 		if a := &attempts[at]; isAnswered[at] && (a.Result == api.ProofEqual || a.Result == api.ProofPartial) {
 			p.glanced.attempt = a
@@ -180,7 +181,8 @@ func (s *session) smallRowsOf(p *pair) (rows int64, isSmall bool) {
 	return p.rows(), !s.keysOnly && p.rows() >= 0 && p.rows() <= smallRows
 }
 
-// awaitSweep waits while the leader holds a sweep up. The comparisons ask for their rows later.
+// awaitSweep tells the leader that a sweep is not stuck, and waits while the leader holds it up. The
+// comparisons ask for their rows later.
 func (s *session) awaitSweep(ctx context.Context, p *pair) (mayRead bool) {
 	if s.sweep == nil {
 		return true
