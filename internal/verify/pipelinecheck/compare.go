@@ -259,7 +259,10 @@ func (s *session) compareCopy(ctx context.Context, a *attempt, copied *pairing.P
 		state, _ := s.control(p.id)
 		a.kept.Keys = a.kept.Keys || state.Kept.Keys // they may lie in the earlier part
 	}
-	if a.judge(r, err); err != nil {
+	a.judge(r, err)
+	if err != nil && a.Result == api.ProofUnknown && a.cause == causeError { // the reason is the error itself
+		a.Reason = s.explain(err)
+	} else if err != nil {
 		a.Reason = s.explain(errors.New(a.Reason))
 	}
 	if a.Result == api.ProofUnknown && errors.As(err, new(haltedError)) {
