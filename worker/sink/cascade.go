@@ -72,6 +72,7 @@ func (c *catalog) holdFamily(t *table, m *kafka.Fetched, catching bool) {
 			continue
 		}
 		if h.Cause == "" || h.Failed < m.Offset {
+			h.clearCause()
 			h.Cause, h.Failed = fmt.Sprintf("it waits for table %s, because a foreign key cascades", t.Name), m.Offset
 		}
 	}

@@ -270,7 +270,7 @@ func (c *catcher) advanceHolds(reached map[kafka.TopicPartition]int64) (more boo
 			c.tables.touch(t)
 		}
 		if h.Next > h.Failed {
-			h.Cause = ""
+			h.clearCause()
 		}
 		h.Settled.keepRange(h.Next, endless)
 		if h.Next >= c.offsets.done[t.tp] && h.Next < h.leftOutEnd {

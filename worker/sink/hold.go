@@ -52,6 +52,9 @@ type hold struct {
 	count      heldCount
 }
 
+// clearCause also drops the mentions, which contain the error's text.
+func (h *hold) clearCause() { h.Cause, h.Mentions = "", configdef.Mentions{} }
+
 // openHold returns nil unless the table is paused, suspended or catching up.
 func (t *table) openHold() *hold {
 	if n := len(t.Holds); n > 0 && !t.Holds[n-1].Closed {

@@ -65,7 +65,8 @@ func (hr *holder) holdGroup(ctx context.Context, m *kafka.Fetched, failure *rowE
 	h, settled := t.openHold(), failure.group.Handled
 	if skips { // the next catch-up continues with the other rows
 		hr.noteSkip(t.Name, failure)
-		settled, h.Cause, hr.retries = append(settled, failure.group.Failed), "", 0
+		settled, hr.retries = append(settled, failure.group.Failed), 0
+		h.clearCause()
 	}
 	for _, row := range settled {
 		h.Settled.add(parked.Place{Offset: m.Offset, Row: int32(row)})
