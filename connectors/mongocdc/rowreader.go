@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"runtime/debug"
 	"sync"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -69,7 +71,12 @@ func (r rowReader) ReadFirstRows(ctx context.Context, list []contract.Selection,
 	var running errgroup.Group
 	running.SetLimit(concurrentReads)
 	for at, s := range list {
-		running.Go(func() error {
+		running.Go(func() (err error) {
+			defer func() { // the caller's guard does not cover this goroutine (I9)
+				if cause := recover(); cause != nil {
+					err = fmt.Errorf("the read of a collection panicked: %v\n%s", cause, debug.Stack())
+				}
+			}()
 			records, size, err := r.readOneBatch(reading, client, s)
 			if err != nil {
 				return err
