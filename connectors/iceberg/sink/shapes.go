@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/iceberg/lake"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
@@ -105,7 +106,8 @@ func (p *plan) Equal(stored, row []record.Datum) bool {
 func (tgt *target) checkShape() error {
 	for _, c := range tgt.queue.shape.Table(&record.Table{}).Columns {
 		if !slices.Contains(tgt.columnNames(), c.Name) {
-			return tables.Errorf(tgt.name, "table %s lacks column %s: set schema.evolution=evolve", tgt.name, c.Name)
+			return tables.Errorf(tgt.name, "table %s lacks column %s: set %s", tgt.name, c.Name,
+				configdef.Ref("schema.evolution=evolve"))
 		}
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/apache/iceberg-go/table"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/iceberg/lake"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -49,7 +50,8 @@ func (t *task) target(ctx context.Context, name string, c *record.ChangeEvent) (
 			return nil, nil
 		}
 		if !t.policy.Create {
-			return nil, fmt.Errorf("table %s does not exist: create it, or set schema.evolution=evolve", name)
+			return nil, configdef.Errorf("table %s does not exist: create it, or set %s", name,
+				configdef.Ref("schema.evolution=evolve"))
 		}
 		if err := t.follower.CheckAddition(name, ""); err != nil {
 			return nil, err

@@ -312,13 +312,15 @@ func (t *task) readOne(ctx context.Context, r *record.Record, l lane) error {
 	it := item{tgt: tgt, tp: connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}, lane: l, offset: r.Offset}
 	switch {
 	case c.Op == record.OpTruncate && !t.v.Bool(TruncateEnabled):
-		return fmt.Errorf("table %s.%s was truncated at the source: set truncate.enabled=true to truncate the target too, or truncate it yourself and skip the record", c.Table.Database, c.Table.Name)
+		return configdef.Errorf("table %s.%s was truncated at the source: set %s to truncate the target too, or truncate it yourself and skip the record",
+			c.Table.Database, c.Table.Name, configdef.Ref(TruncateEnabled+"=true"))
 	case c.Op == record.OpTruncate:
 		t.add(it, truncate, nil)
 		return nil
 	case c.Table.HasKey() || tables.IsTombstone(c):
 	case c.Op == record.OpDelete:
-		return tables.NoKey(name, c.Table, fmt.Errorf("table %s.%s has no primary key, so this delete cannot identify its row: set delete.enabled=false, or give the table a key", c.Table.Database, c.Table.Name))
+		return tables.NoKey(name, c.Table, configdef.Errorf("table %s.%s has no primary key, so this delete cannot identify its row: set %s, or give the table a key",
+			c.Table.Database, c.Table.Name, configdef.Ref(DeleteEnabled+"=false")))
 	case r.Key != nil && !tgt.appendsKeyed && !t.v.Bool(PlainKeyIgnore):
 		if _, _, plain := tables.PlainKey("", r.Key); plain {
 			tgt.reportPlainKey(t)
