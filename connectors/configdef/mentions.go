@@ -107,8 +107,8 @@ func (m Mentions) Join(other Mentions) Mentions {
 	return Mentions{m.text + "\n" + other.text, m.masked + "\n" + other.masked}
 }
 
-// Map returns the mentions of the message after an edit, such as a redaction. If the edit changes
-// the name of a key, the result is empty.
+// Map returns the mentions of the message after an edit, such as a redaction. The result is empty
+// if the edit changes a key's length.
 func (m Mentions) Map(edit func(string) string) Mentions {
 	if m.text == "" {
 		return m
@@ -214,8 +214,8 @@ type mentioning struct {
 func (e *mentioning) Unwrap() error      { return e.error }
 func (e *mentioning) Mentions() Mentions { return e.mentions }
 
-// MentionsOf returns the mentions in the PipelineText of err, which may be nil. An error with a
-// method Mentions answers for the errors that it wraps.
+// MentionsOf returns the mentions in the PipelineText of err, which may be nil. If an error has a
+// Mentions method, MentionsOf uses it, and ignores the errors that it wraps.
 func MentionsOf(err error) (m Mentions) {
 	switch e := err.(type) { //nolint:errorlint // this function walks the tree itself
 	case interface{ Mentions() Mentions }:

@@ -15,8 +15,8 @@ func (sr *StatusReader) WordedProgress(name string) (*api.Progress, error) {
 	return sr.progress(name, sr.wordedTasks)
 }
 
-// wordedTasks is taskProgress with the errors in the words of the connector's pipeline. The bodies of
-// REST have no mentions, so this cannot happen later.
+// wordedTasks is taskProgress with the errors in the words of the connector's pipeline. It must happen
+// here, because api.TaskProgress carries no mentions.
 func (sr *StatusReader) wordedTasks(c *state.Connector, units map[int32]unit) []api.TaskProgress {
 	wordingOf := sync.OnceValues(func() (w wording.Wording, found bool) {
 		sr.cluster.View(func(s *state.State) {

@@ -142,7 +142,7 @@ func (g *answers) firstRecords(source RowSource, s contract.Selection) ([]record
 	return a.value.([]record.Record), nil
 }
 
-// request returns the answer that fetch fills with a request of its own.
+// request returns the answer to q. For a new question, it queues fetch for the end of the round.
 func (g *answers) request(q question, fetch func(context.Context, *answer) error) (*answer, error) {
 	return g.ask(q, func(a *answer) {
 		g.requests = append(g.requests, func(ctx context.Context) {

@@ -12,14 +12,14 @@ import (
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
-// Glimpse is the part of a glance that belongs to one table. It replaces each way of reading the table
-// by one that takes the glance's answers.
+// Glimpse connects one table's comparison to a glance. The comparison's reads return the glance's
+// stored answers instead of asking the servers.
 type Glimpse struct {
 	answers *answers
 	table   int
 }
 
-// tableSide stands for the server in a question that only one side of one comparison asks.
+// tableSide replaces question.server for reads that no other comparison can share.
 type tableSide struct {
 	table int
 	side  string
@@ -56,7 +56,7 @@ func (g *Glimpse) placeOf(p Place, side string, o Options) Place {
 	return p
 }
 
-// glancedPlace has the reads of a table that each need a request.
+// glancedPlace wraps the reads that cannot join a SQL script. Each becomes a request of its own.
 type glancedPlace struct {
 	answers *answers
 	server  tableSide

@@ -54,8 +54,8 @@ type Options struct {
 	RowsBefore int64
 	// Small means that the table probably has fewer rows than a chunk.
 	Small bool
-	// Glance answers all reads. Run then reads once, and fails if it finds a difference or needs more
-	// than one chunk. Optional.
+	// Glance, if set, supplies the results of all reads. Run then does not retry, and fails at a
+	// difference or a second chunk.
 	Glance *Glimpse
 	// Exact has every row compared here, not by sums that the databases compute.
 	Exact bool

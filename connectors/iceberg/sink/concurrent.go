@@ -55,7 +55,8 @@ func each(tables []*target, atOnce int, f func(*target) error) error {
 }
 
 // gravest returns the error that decides how the task continues. A table reports only once that it
-// is fenced or has lost changes. If another table's outage hid that, the retry would commit it.
+// is fenced or has lost changes. If another table's temporary error hid that report, the retry would
+// commit the table.
 func gravest(errs ...error) (worst error) {
 	for _, err := range errs {
 		if gravity(err) > gravity(worst) {

@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// tablesAhead has the tables that a batch has loaded before their first rows, by name. They last
-// for one Put, because a table that gets no row may belong to another pipeline, which changes it.
+// tablesAhead has the tables that a batch has loaded before their first rows, by name. Put closes
+// the unused ones, because another pipeline may own and change them.
 type tablesAhead map[string]*lake.Table
 
 // take removes a table and returns it, or nil.

@@ -248,7 +248,8 @@ func (e *event) hasSameSource(o *State) bool {
 	return strings.HasPrefix(o.ID, e.Connector+"/")
 }
 
-// merges is a result of strangers. States store only its text.
+// merges is the reason that strangers returns for merged tables. Stored states keep only its text,
+// so findings restore its mentions with Within.
 var merges = configdef.Phrasef("%s lets other tables write to it", configdef.Ref(tables.Merge+"=true"))
 
 // strangers returns why tables without a state may write to the target, or "".

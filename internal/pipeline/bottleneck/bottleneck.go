@@ -233,7 +233,7 @@ func (r Route) loadBacklog(all []Connector) *api.PipelineBacklog {
 // must be older than the time over which that rate was measured.
 func (r Route) canEstimate(rowsPerMS float64) bool {
 	const spansMin = 1.5
-	// With fewer rows in the longer span, they are probably changes, and the load has paused.
+	// Fewer than rowsMin rows in trendSpan are probably changes, not a load.
 	const rowsMin = 100
 	isLoad := rowsPerMS*float64(trendSpan.Milliseconds()) >= rowsMin
 	isSteady := float64(r.RowsRead) >= spansMin*rowsPerMS*float64(workSpan.Milliseconds())
@@ -248,8 +248,8 @@ func named(all []Connector, name string) Connector {
 }
 
 // rowsPerMS returns the rate of all tasks of a source, or 0 if it is not known yet. A paced load
-// reads in bursts, between which the last seconds have only the changes of other tables. The longer
-// mean then counts.
+// reads in bursts, and its recent rate drops between them. So the larger of the short and the long
+// mean counts.
 func (c Connector) rowsPerMS() (rate float64) {
 	for _, t := range c.Tasks {
 		if w := t.Recent; w != nil && w.SpanMS >= shortestTrend.Milliseconds() {

@@ -133,7 +133,8 @@ func (s *session) controller() controller { return controller{s.cluster.leader} 
 func (s *session) announce(step string) { s.step(func() string { return step }) }
 
 // explain returns the text of an error without the values of secret references, and with the keys
-// of the pipeline's file. Only the error of a connection tells which end has named them.
+// of the pipeline's file. A connection error uses the keys of its own end. For any other error, the
+// first end that knows a key words it.
 func (s *session) explain(err error) string {
 	text, mentions := configdef.PipelineText(err), configdef.MentionsOf(err)
 	for _, e := range s.ends {
