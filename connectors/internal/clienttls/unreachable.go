@@ -8,7 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 )
 
-// Unreachable words the failure of a connection, and wraps err. server is the subject of the
+// Unreachable returns the error for a failed connection, and wraps err. server is the subject of the
 // sentence, such as "the server at db:5432". If the client has refused the server's certificate,
 // the error says how to fix that.
 func (k Keys) Unreachable(server string, err error) error {

@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/clienttls"
 )
 
-// Unreachable words the failure of a connection. uriKey is the config key of the connection string.
+// Unreachable returns the error for a failed connection. uriKey is the config key of the URI.
 func Unreachable(uriKey string, err error) error {
 	// The driver reports a timeout, and keeps the cause in its description of each server.
 	if selection, ok := errors.AsType[topology.ServerSelectionError](err); ok {

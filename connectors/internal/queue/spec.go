@@ -48,7 +48,7 @@ var rowEffects = configdef.RowEffects{
 
 var tlsKeys = clienttls.Keys{CA: SSLCA, Cert: SSLCert, Key: SSLKey}
 
-// Unreachable words the failure of a connection, as clienttls.Keys.Unreachable does.
+// Unreachable returns the error for a failed connection; see clienttls.Keys.Unreachable.
 func Unreachable(server string, err error) error { return tlsKeys.Unreachable(server, err) }
 
 // Server says what a system's addresses are like.

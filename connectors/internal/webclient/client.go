@@ -107,7 +107,7 @@ func TLS(ca, cert, key string) (*tls.Config, error) { return tlsKeys.Files(ca, c
 
 var tlsKeys = clienttls.Keys{CA: SSLCA, Cert: SSLCert, Key: SSLKey}
 
-// Unreachable words the failure of a connection, as clienttls.Keys.Unreachable does.
+// Unreachable returns the error for a failed connection; see clienttls.Keys.Unreachable.
 func Unreachable(server string, err error) error { return tlsKeys.Unreachable(server, err) }
 
 // New makes a client of parsed values. It reads the certificates and does no other I/O.
