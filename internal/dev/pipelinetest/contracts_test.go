@@ -92,9 +92,7 @@ func (r *maskRun) requireRefusal(text string, args ...string) {
 // requireNoSecretInTargets searches the targets, the log and the status.
 func (r *maskRun) requireNoSecretInTargets() {
 	r.t.Helper()
-	for _, table := range r.copied.tables(r.t) {
-		requireMasked(r.t, "table "+table.name, dumpOf(r.t, r.copied, r.copied.quote(table.name)))
-	}
+	requireMaskedTables(r.t, r.copied)
 	requireMasked(r.t, "the target of events", r.events.all())
 	for _, args := range [][]string{{"status", "p", "--json"}, {"suspended", "list", "p"}} {
 		out, _ := r.pipeline(args...).CombinedOutput()
@@ -344,9 +342,7 @@ func TestContractsOfDocuments(t *testing.T) {
 	n.awaitStatus("p", "the value of column doc/email would pass unchanged")
 	insert("cities", bson.M{"name": "Ulm"})
 	awaitRows(t, copied, "SELECT count(*) FROM cities", "2")
-	for _, table := range copied.tables(t) {
-		requireMasked(t, table.name, dumpOf(t, copied, table.name))
-	}
+	requireMaskedTables(t, copied)
 }
 
 // awaitOutcome waits until all changes have arrived, or a step holds a table.

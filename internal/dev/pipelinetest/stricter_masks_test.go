@@ -70,10 +70,32 @@ func (r *replayRun) awaitInKafka(connector, text string) {
 	})
 }
 
-func dumpOf(t *testing.T, d *database, table string) (dump string) {
+// requireMaskedTables searches all tables for secrets, including Millrace's own. A reload that ends drops
+// its side table, so the search starts again if a listed table cannot be read.
+func requireMaskedTables(t *testing.T, d *database) {
 	t.Helper()
-	check(t, d.db.QueryRow("SELECT coalesce(string_agg(t::text, ' '), '') FROM "+table+" t").Scan(&dump))
+	testkit.Eventually(t, 10*time.Second, "a search of all tables", func() error {
+		for _, tbl := range d.tables(t) {
+			dump, err := readDump(d, d.quote(tbl.name))
+			if err != nil {
+				return err
+			}
+			requireMasked(t, "table "+tbl.name, dump)
+		}
+		return nil
+	})
+}
+
+func dumpOf(t *testing.T, d *database, table string) string {
+	t.Helper()
+	dump, err := readDump(d, table)
+	check(t, err)
 	return dump
+}
+
+func readDump(d *database, table string) (dump string, err error) {
+	err = d.db.QueryRow("SELECT coalesce(string_agg(t::text, ' '), '') FROM " + table + " t").Scan(&dump)
+	return dump, err
 }
 
 func filesIn(t *testing.T, dir string) (text string) {
