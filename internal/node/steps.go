@@ -184,6 +184,9 @@ type remoteFunction struct {
 func askStep(ctx context.Context, send func(context.Context, relayedStep) (string, error), id string,
 	in worker.StepRequest,
 ) (out worker.StepResponse, err error) {
+	if err := ctx.Err(); err != nil { // the worker would begin the call, and then end the function
+		return out, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, stepCallTime)
 	defer cancel()
 	request, err := worker.EncodeStep(&in)

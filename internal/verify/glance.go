@@ -98,6 +98,21 @@ func (c *Comparison) glanceOnce(ctx context.Context) error {
 	return err
 }
 
+// copyThenSteps replaces both in a glance at the results of steps. The copy's read often fails because
+// it has no answer yet, which must not interrupt a function's call. After such a failure, the source
+// runs with a cancelled context: it requests its reads for the next round, but calls no function.
+func (c *Comparison) copyThenSteps(ctx context.Context, do func(context.Context, *side) error) error {
+	source, copied := c.sides[0], c.sides[1]
+	err := do(ctx, copied)
+	if err == nil {
+		return do(ctx, source)
+	}
+	cancelled, cancel := context.WithCancel(ctx)
+	cancel()
+	_ = do(cancelled, source) // err is the cause of its failure
+	return err
+}
+
 // canSum reports whether both servers can compute a checksum of the compared rows.
 func (c *Comparison) canSum() bool {
 	source, copied := c.sides[0], c.sides[1]

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -100,6 +101,26 @@ func TestGlance(t *testing.T) {
 				t.Errorf("a table of more than a chunk has the report %s", got.Summary)
 			}
 		})
+	}
+}
+
+// A function's call that is cancelled ends the function's process, and is not metered.
+func TestGlanceCallsStepsOnlyWithAnswerOfCopy(t *testing.T) {
+	copied := empty(t, "postgres")
+	copied.exec("CREATE TABLE t (k text PRIMARY KEY)", "INSERT INTO t VALUES ('a')")
+	calls := 0
+	d := &Derived{Key: []string{"k"}, Columns: []record.Column{change.Column("k", "text")}}
+	d.Read = func(ctx context.Context, _ string, _ Format, each func(DerivedRow)) (int, error) {
+		if err := ctx.Err(); err != nil {
+			return 0, err
+		}
+		calls++
+		each(DerivedRow{Row: change.Row{{Name: "k", Type: change.Text, Value: []byte("a")}}})
+		return 1, nil
+	}
+	reports := glanceAt(t, []Options{{Source: Place{Derived: d}, Copy: copied.glancePlace()("t"), Key: d.Key}})
+	if reports[0] == nil || calls != 1 {
+		t.Errorf("got the report %+v after %d calls of the steps, want 1 call", reports[0], calls)
 	}
 }
 

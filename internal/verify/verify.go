@@ -357,6 +357,9 @@ func (c *Comparison) sameTotals(ctx context.Context, lo, hi []string) (same bool
 
 // both does the same on both sides at once.
 func (c *Comparison) both(ctx context.Context, do func(context.Context, *side) error) error {
+	if c.o.Glance != nil && c.sides[0].Derived != nil {
+		return c.copyThenSteps(ctx, do)
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	for _, s := range c.sides {
 		g.Go(func() error { return do(ctx, s) })
