@@ -21,7 +21,7 @@ const copied = "millrace-sdk"
 // its place. It requires the versions that the copied code was generated for.
 const goModule = `module github.com/millrace/millrace
 
-go 1.26
+go 1.27
 
 require (
 	google.golang.org/grpc v1.85.0

@@ -1,6 +1,6 @@
 module github.com/millrace/millrace/internal/dev/systest/clients
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/cloudhut/connect-client v0.0.0-20240523140316-27c93e339567
