@@ -33,6 +33,8 @@ TOOLS   := $(ROOT)/bin/tools
 SERVERS := internal/dev/testkit/servers/servers
 VENV    := $(CACHE)/venv
 PYTHON  ?= python3
+# pyenv reads .python-version only below this folder, but tests also run Python in temporary folders.
+export PYENV_VERSION ?= $(shell cat .python-version)
 # Tests that wait for real servers, not for the processor, are most of the time: a hang must still end well before CI does.
 TIMEOUT ?= 50m
 PKG     ?= ./...

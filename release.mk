@@ -131,7 +131,7 @@ release-chart: bin/release-tools/helm
 
 $(RELEASE_VENV)/.stamp:
 	$(PYTHON) -m venv $(RELEASE_VENV)
-	$(RELEASE_VENV)/bin/pip install -q --disable-pip-version-check build==1.3.0 setuptools==80.9.0 wheel==0.45.1
+	$(RELEASE_VENV)/bin/pip install -q --disable-pip-version-check build==1.6.1 setuptools==84.2.1 wheel==0.48.0
 	touch $@
 
 # Of the files in git, so that nothing else gets in. An sdist has the time of its making in it, which packing it anew

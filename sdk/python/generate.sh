@@ -7,7 +7,7 @@ cache=${MILLRACE_CACHE:-$PWD/../../.cache}
 venv=$cache/protoc-venv
 if [ ! -x "$venv/bin/python" ]; then
   "${PYTHON:-python3}" -m venv "$venv"
-  "$venv/bin/pip" install -q --disable-pip-version-check grpcio-tools==1.66.2 'setuptools<80'
+  "$venv/bin/pip" install -q --disable-pip-version-check grpcio-tools==1.86.1
 fi
 [ "${1:-}" != venv ] || exit 0
 tmp=$(mktemp -d)

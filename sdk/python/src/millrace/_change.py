@@ -6,7 +6,7 @@ import dataclasses
 import json
 import math
 from collections.abc import Callable
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
@@ -15,8 +15,7 @@ from ._proto import transform_pb2 as pb
 if TYPE_CHECKING:
     from ._batch import Input
 
-_UTC = timezone.utc  # noqa: UP017 - Python 3.9 has no datetime.UTC
-_EPOCH = datetime(1970, 1, 1, tzinfo=_UTC)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class Json(str):
@@ -180,16 +179,15 @@ def _dump(value: Any) -> str:
 
 
 def _microseconds(text: str) -> str:
-    """Returns a time with six fraction digits, which Python 3.9 needs."""
-    seconds, point, fraction = text.partition(".")
-    if len(fraction) > 6:
+    """Returns the text unless it has more than six fraction digits, which fromisoformat would cut off."""
+    if len(text.partition(".")[2]) > 6:
         raise ValueError("Python has no nanoseconds")
-    return f"{seconds}.{fraction:0<6}" if point else text
+    return text
 
 
 def _time(text: str) -> time:
     if text.startswith("24"):
-        raise ValueError("newer Pythons would read 24:00 as 00:00")
+        raise ValueError("Python would read 24:00 as 00:00")
     return time.fromisoformat(_microseconds(text))
 
 
@@ -201,7 +199,7 @@ _READERS: dict[int, Callable[[str], Any]] = {
     pb.TYPE_DATE: date.fromisoformat,
     pb.TYPE_TIME: _time,
     pb.TYPE_DATETIME: lambda text: datetime.fromisoformat(_microseconds(text)),
-    pb.TYPE_INSTANT: lambda text: datetime.fromisoformat(_microseconds(text[:-1])).replace(tzinfo=_UTC),
+    pb.TYPE_INSTANT: lambda text: datetime.fromisoformat(_microseconds(text[:-1])).replace(tzinfo=UTC),
     pb.TYPE_JSON: Json,
 }
 
@@ -245,7 +243,7 @@ def _text_of(name: str, value: Any) -> tuple[Any, str]:
     if isinstance(value, Decimal):
         return pb.TYPE_DECIMAL, format(value, "f")
     if isinstance(value, datetime) and value.tzinfo:
-        return pb.TYPE_INSTANT, value.astimezone(_UTC).isoformat().replace("+00:00", "Z")
+        return pb.TYPE_INSTANT, value.astimezone(UTC).isoformat().replace("+00:00", "Z")
     if isinstance(value, date):
         return pb.TYPE_DATETIME if isinstance(value, datetime) else pb.TYPE_DATE, value.isoformat()
     if isinstance(value, time) and not value.tzinfo:

@@ -2,7 +2,8 @@ from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
-from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
@@ -141,7 +142,7 @@ class DescribeRequest(_message.Message):
     __slots__ = ("brief",)
     BRIEF_FIELD_NUMBER: _ClassVar[int]
     brief: bool
-    def __init__(self, brief: bool = ...) -> None: ...
+    def __init__(self, brief: _Optional[bool] = ...) -> None: ...
 
 class DescribeResponse(_message.Message):
     __slots__ = ("classes",)
@@ -191,7 +192,7 @@ class Class(_message.Message):
     follows_tables: bool
     plans_targets: bool
     scans_tables: bool
-    def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[Kind, str]] = ..., version: _Optional[str] = ..., doc: _Optional[str] = ..., config: _Optional[_Iterable[_Union[ConfigKey, _Mapping]]] = ..., origin: _Optional[str] = ..., aliases: _Optional[_Iterable[str]] = ..., converts: bool = ..., key_converter: _Optional[str] = ..., value_converter: _Optional[str] = ..., planning: _Optional[_Union[Planning, str]] = ..., rows: bool = ..., keeps_offsets: bool = ..., gathers: bool = ..., transactions: bool = ..., checks_offsets: bool = ..., deletes_offsets: bool = ..., follows_tables: bool = ..., plans_targets: bool = ..., scans_tables: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[Kind, str]] = ..., version: _Optional[str] = ..., doc: _Optional[str] = ..., config: _Optional[_Iterable[_Union[ConfigKey, _Mapping]]] = ..., origin: _Optional[str] = ..., aliases: _Optional[_Iterable[str]] = ..., converts: _Optional[bool] = ..., key_converter: _Optional[str] = ..., value_converter: _Optional[str] = ..., planning: _Optional[_Union[Planning, str]] = ..., rows: _Optional[bool] = ..., keeps_offsets: _Optional[bool] = ..., gathers: _Optional[bool] = ..., transactions: _Optional[bool] = ..., checks_offsets: _Optional[bool] = ..., deletes_offsets: _Optional[bool] = ..., follows_tables: _Optional[bool] = ..., plans_targets: _Optional[bool] = ..., scans_tables: _Optional[bool] = ...) -> None: ...
 
 class ConfigKey(_message.Message):
     __slots__ = ("name", "type", "doc", "required", "default_value", "importance", "group", "order_in_group", "width", "display_name", "dependents", "one_of", "min", "max", "example", "prefix")
@@ -227,7 +228,7 @@ class ConfigKey(_message.Message):
     max: int
     example: str
     prefix: bool
-    def __init__(self, name: _Optional[str] = ..., type: _Optional[str] = ..., doc: _Optional[str] = ..., required: bool = ..., default_value: _Optional[str] = ..., importance: _Optional[str] = ..., group: _Optional[str] = ..., order_in_group: _Optional[int] = ..., width: _Optional[str] = ..., display_name: _Optional[str] = ..., dependents: _Optional[_Iterable[str]] = ..., one_of: _Optional[_Iterable[str]] = ..., min: _Optional[int] = ..., max: _Optional[int] = ..., example: _Optional[str] = ..., prefix: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., type: _Optional[str] = ..., doc: _Optional[str] = ..., required: _Optional[bool] = ..., default_value: _Optional[str] = ..., importance: _Optional[str] = ..., group: _Optional[str] = ..., order_in_group: _Optional[int] = ..., width: _Optional[str] = ..., display_name: _Optional[str] = ..., dependents: _Optional[_Iterable[str]] = ..., one_of: _Optional[_Iterable[str]] = ..., min: _Optional[int] = ..., max: _Optional[int] = ..., example: _Optional[str] = ..., prefix: _Optional[bool] = ...) -> None: ...
 
 class ValidateRequest(_message.Message):
     __slots__ = ("config",)
@@ -264,7 +265,7 @@ class CheckedKey(_message.Message):
     errors: _containers.RepeatedScalarFieldContainer[str]
     visible: bool
     mentions: Mentions
-    def __init__(self, definition: _Optional[_Union[ConfigKey, _Mapping]] = ..., name: _Optional[str] = ..., value: _Optional[str] = ..., recommended: _Optional[_Iterable[str]] = ..., errors: _Optional[_Iterable[str]] = ..., visible: bool = ..., mentions: _Optional[_Union[Mentions, _Mapping]] = ...) -> None: ...
+    def __init__(self, definition: _Optional[_Union[ConfigKey, _Mapping]] = ..., name: _Optional[str] = ..., value: _Optional[str] = ..., recommended: _Optional[_Iterable[str]] = ..., errors: _Optional[_Iterable[str]] = ..., visible: _Optional[bool] = ..., mentions: _Optional[_Union[Mentions, _Mapping]] = ...) -> None: ...
 
 class Failure(_message.Message):
     __slots__ = ("message", "retriable", "trace", "restart", "blocked", "code", "action", "mentions")
@@ -284,7 +285,7 @@ class Failure(_message.Message):
     code: str
     action: str
     mentions: Mentions
-    def __init__(self, message: _Optional[str] = ..., retriable: bool = ..., trace: _Optional[str] = ..., restart: bool = ..., blocked: _Optional[_Union[Blocked, _Mapping]] = ..., code: _Optional[str] = ..., action: _Optional[str] = ..., mentions: _Optional[_Union[Mentions, _Mapping]] = ...) -> None: ...
+    def __init__(self, message: _Optional[str] = ..., retriable: _Optional[bool] = ..., trace: _Optional[str] = ..., restart: _Optional[bool] = ..., blocked: _Optional[_Union[Blocked, _Mapping]] = ..., code: _Optional[str] = ..., action: _Optional[str] = ..., mentions: _Optional[_Union[Mentions, _Mapping]] = ...) -> None: ...
 
 class Mentions(_message.Message):
     __slots__ = ("text", "keys")
@@ -346,7 +347,7 @@ class Open(_message.Message):
     epoch: int
     whole_transactions: bool
     notes: bool
-    def __init__(self, connector: _Optional[str] = ..., task: _Optional[int] = ..., tasks: _Optional[int] = ..., config: _Optional[_Mapping[str, str]] = ..., task_config: _Optional[_Mapping[str, str]] = ..., epoch: _Optional[int] = ..., whole_transactions: bool = ..., notes: bool = ...) -> None: ...
+    def __init__(self, connector: _Optional[str] = ..., task: _Optional[int] = ..., tasks: _Optional[int] = ..., config: _Optional[_Mapping[str, str]] = ..., task_config: _Optional[_Mapping[str, str]] = ..., epoch: _Optional[int] = ..., whole_transactions: _Optional[bool] = ..., notes: _Optional[bool] = ...) -> None: ...
 
 class Opened(_message.Message):
     __slots__ = ("progress_every_ms", "wants_written")
@@ -354,7 +355,7 @@ class Opened(_message.Message):
     WANTS_WRITTEN_FIELD_NUMBER: _ClassVar[int]
     progress_every_ms: int
     wants_written: bool
-    def __init__(self, progress_every_ms: _Optional[int] = ..., wants_written: bool = ...) -> None: ...
+    def __init__(self, progress_every_ms: _Optional[int] = ..., wants_written: _Optional[bool] = ...) -> None: ...
 
 class Progress(_message.Message):
     __slots__ = ("detail", "findings")
@@ -520,7 +521,7 @@ class SourceBatch(_message.Message):
     ends: bool
     tables: _containers.RepeatedCompositeFieldContainer[Table]
     id: int
-    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., offsets: _Optional[_Iterable[_Union[SourceOffset, _Mapping]]] = ..., ends: bool = ..., tables: _Optional[_Iterable[_Union[Table, _Mapping]]] = ..., id: _Optional[int] = ...) -> None: ...
+    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., offsets: _Optional[_Iterable[_Union[SourceOffset, _Mapping]]] = ..., ends: _Optional[bool] = ..., tables: _Optional[_Iterable[_Union[Table, _Mapping]]] = ..., id: _Optional[int] = ...) -> None: ...
 
 class Committed(_message.Message):
     __slots__ = ("id", "written")
@@ -576,7 +577,7 @@ class Record(_message.Message):
     read_from: str
     keep_time: bool
     unreadable: str
-    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., headers: _Optional[_Iterable[_Union[Header, _Mapping]]] = ..., timestamp_ms: _Optional[int] = ..., key_form: _Optional[_Union[Form, str]] = ..., value_form: _Optional[_Union[Form, str]] = ..., change: _Optional[_Union[Change, _Mapping]] = ..., row_key: _Optional[_Union[RowKey, _Mapping]] = ..., nth: _Optional[int] = ..., read_from: _Optional[str] = ..., keep_time: bool = ..., unreadable: _Optional[str] = ...) -> None: ...
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., headers: _Optional[_Iterable[_Union[Header, _Mapping]]] = ..., timestamp_ms: _Optional[int] = ..., key_form: _Optional[_Union[Form, str]] = ..., value_form: _Optional[_Union[Form, str]] = ..., change: _Optional[_Union[Change, _Mapping]] = ..., row_key: _Optional[_Union[RowKey, _Mapping]] = ..., nth: _Optional[int] = ..., read_from: _Optional[str] = ..., keep_time: _Optional[bool] = ..., unreadable: _Optional[str] = ...) -> None: ...
 
 class Header(_message.Message):
     __slots__ = ("key", "value", "form", "row")
@@ -646,7 +647,7 @@ class Cell(_message.Message):
     text_value: str
     bytes_value: bytes
     absent: bool
-    def __init__(self, int_value: _Optional[int] = ..., uint_value: _Optional[int] = ..., float_value: _Optional[float] = ..., double_value: _Optional[float] = ..., text_value: _Optional[str] = ..., bytes_value: _Optional[bytes] = ..., absent: bool = ...) -> None: ...
+    def __init__(self, int_value: _Optional[int] = ..., uint_value: _Optional[int] = ..., float_value: _Optional[float] = ..., double_value: _Optional[float] = ..., text_value: _Optional[str] = ..., bytes_value: _Optional[bytes] = ..., absent: _Optional[bool] = ...) -> None: ...
 
 class RowKey(_message.Message):
     __slots__ = ("table", "row")
@@ -692,7 +693,7 @@ class ChangeSource(_message.Message):
     txn_order: int
     txn_table_order: int
     processed_ms: int
-    def __init__(self, time_ms: _Optional[int] = ..., gtid: _Optional[str] = ..., file: _Optional[str] = ..., pos: _Optional[int] = ..., row: _Optional[int] = ..., server_id: _Optional[int] = ..., snapshot: bool = ..., incremental: bool = ..., time_us: _Optional[int] = ..., thread: _Optional[int] = ..., query: _Optional[str] = ..., commit_pos: _Optional[int] = ..., xid: _Optional[int] = ..., txn_id: _Optional[str] = ..., txn_order: _Optional[int] = ..., txn_table_order: _Optional[int] = ..., processed_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, time_ms: _Optional[int] = ..., gtid: _Optional[str] = ..., file: _Optional[str] = ..., pos: _Optional[int] = ..., row: _Optional[int] = ..., server_id: _Optional[int] = ..., snapshot: _Optional[bool] = ..., incremental: _Optional[bool] = ..., time_us: _Optional[int] = ..., thread: _Optional[int] = ..., query: _Optional[str] = ..., commit_pos: _Optional[int] = ..., xid: _Optional[int] = ..., txn_id: _Optional[str] = ..., txn_order: _Optional[int] = ..., txn_table_order: _Optional[int] = ..., processed_ms: _Optional[int] = ...) -> None: ...
 
 class Table(_message.Message):
     __slots__ = ("id", "database", "catalog", "name", "columns", "key", "message_key", "charset", "comment", "envelope")
@@ -782,7 +783,7 @@ class Column(_message.Message):
     duration: bool
     added: bool
     filled: Cell
-    def __init__(self, name: _Optional[str] = ..., declared: _Optional[str] = ..., family: _Optional[_Union[Family, str]] = ..., unsigned: bool = ..., nullable: bool = ..., length: _Optional[int] = ..., scale: _Optional[int] = ..., charset: _Optional[str] = ..., values: _Optional[_Iterable[str]] = ..., items: _Optional[_Union[Column, _Mapping]] = ..., default_value: _Optional[str] = ..., auto_increment: bool = ..., generated: bool = ..., comment: _Optional[str] = ..., guessed: bool = ..., least: _Optional[str] = ..., untyped: bool = ..., duration: bool = ..., added: bool = ..., filled: _Optional[_Union[Cell, _Mapping]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., declared: _Optional[str] = ..., family: _Optional[_Union[Family, str]] = ..., unsigned: _Optional[bool] = ..., nullable: _Optional[bool] = ..., length: _Optional[int] = ..., scale: _Optional[int] = ..., charset: _Optional[str] = ..., values: _Optional[_Iterable[str]] = ..., items: _Optional[_Union[Column, _Mapping]] = ..., default_value: _Optional[str] = ..., auto_increment: _Optional[bool] = ..., generated: _Optional[bool] = ..., comment: _Optional[str] = ..., guessed: _Optional[bool] = ..., least: _Optional[str] = ..., untyped: _Optional[bool] = ..., duration: _Optional[bool] = ..., added: _Optional[bool] = ..., filled: _Optional[_Union[Cell, _Mapping]] = ...) -> None: ...
 
 class SinkRequest(_message.Message):
     __slots__ = ("open", "assigned", "records", "flush", "skipped", "stop", "follow", "notes")
@@ -870,7 +871,7 @@ class SinkRecords(_message.Message):
     records: _containers.RepeatedCompositeFieldContainer[Record]
     more: bool
     tables: _containers.RepeatedCompositeFieldContainer[Table]
-    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., more: bool = ..., tables: _Optional[_Iterable[_Union[Table, _Mapping]]] = ...) -> None: ...
+    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., more: _Optional[bool] = ..., tables: _Optional[_Iterable[_Union[Table, _Mapping]]] = ...) -> None: ...
 
 class Put(_message.Message):
     __slots__ = ("bad", "failure")
@@ -894,7 +895,7 @@ class Flush(_message.Message):
     __slots__ = ("finish",)
     FINISH_FIELD_NUMBER: _ClassVar[int]
     finish: bool
-    def __init__(self, finish: bool = ...) -> None: ...
+    def __init__(self, finish: _Optional[bool] = ...) -> None: ...
 
 class Flushed(_message.Message):
     __slots__ = ("offsets", "bad", "failure", "unasked")
@@ -906,7 +907,7 @@ class Flushed(_message.Message):
     bad: _containers.RepeatedCompositeFieldContainer[BadRecord]
     failure: Failure
     unasked: bool
-    def __init__(self, offsets: _Optional[_Iterable[_Union[TopicOffset, _Mapping]]] = ..., bad: _Optional[_Iterable[_Union[BadRecord, _Mapping]]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., unasked: bool = ...) -> None: ...
+    def __init__(self, offsets: _Optional[_Iterable[_Union[TopicOffset, _Mapping]]] = ..., bad: _Optional[_Iterable[_Union[BadRecord, _Mapping]]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., unasked: _Optional[bool] = ...) -> None: ...
 
 class Rejected(_message.Message):
     __slots__ = ("id", "record", "stage", "reason", "type")
@@ -936,7 +937,7 @@ class FollowTable(_message.Message):
     event: str
     sample: SinkRecords
     stream: bool
-    def __init__(self, event: _Optional[str] = ..., sample: _Optional[_Union[SinkRecords, _Mapping]] = ..., stream: bool = ...) -> None: ...
+    def __init__(self, event: _Optional[str] = ..., sample: _Optional[_Union[SinkRecords, _Mapping]] = ..., stream: _Optional[bool] = ...) -> None: ...
 
 class Followed(_message.Message):
     __slots__ = ("finding", "failure")
@@ -997,7 +998,7 @@ class SurveyedTable(_message.Message):
     rows: int
     bytes: int
     partial_old_rows: bool
-    def __init__(self, table: _Optional[_Union[Table, _Mapping]] = ..., definition: _Optional[str] = ..., topic: _Optional[str] = ..., rows: _Optional[int] = ..., bytes: _Optional[int] = ..., partial_old_rows: bool = ...) -> None: ...
+    def __init__(self, table: _Optional[_Union[Table, _Mapping]] = ..., definition: _Optional[str] = ..., topic: _Optional[str] = ..., rows: _Optional[int] = ..., bytes: _Optional[int] = ..., partial_old_rows: _Optional[bool] = ...) -> None: ...
 
 class PlanTargetsResponse(_message.Message):
     __slots__ = ("plans",)
@@ -1019,7 +1020,7 @@ class TargetPlan(_message.Message):
     findings: _containers.RepeatedCompositeFieldContainer[Finding]
     foreign: bool
     query: str
-    def __init__(self, name: _Optional[str] = ..., exists: bool = ..., columns: _Optional[_Iterable[_Union[ColumnPlan, _Mapping]]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ..., foreign: bool = ..., query: _Optional[str] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., exists: _Optional[bool] = ..., columns: _Optional[_Iterable[_Union[ColumnPlan, _Mapping]]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ..., foreign: _Optional[bool] = ..., query: _Optional[str] = ...) -> None: ...
 
 class ColumnPlan(_message.Message):
     __slots__ = ("name", "source_type", "target_type", "loss")
@@ -1155,7 +1156,7 @@ class OpenPart(_message.Message):
     config: _containers.ScalarMap[str, str]
     source: bool
     key: bool
-    def __init__(self, connector: _Optional[str] = ..., name: _Optional[str] = ..., kind: _Optional[_Union[Kind, str]] = ..., config: _Optional[_Mapping[str, str]] = ..., source: bool = ..., key: bool = ...) -> None: ...
+    def __init__(self, connector: _Optional[str] = ..., name: _Optional[str] = ..., kind: _Optional[_Union[Kind, str]] = ..., config: _Optional[_Mapping[str, str]] = ..., source: _Optional[bool] = ..., key: _Optional[bool] = ...) -> None: ...
 
 class PartRecord(_message.Message):
     __slots__ = ("topic", "partition", "offset", "timestamp_ms", "key", "value", "headers")
@@ -1197,4 +1198,4 @@ class PartResult(_message.Message):
     same_key: bool
     same_value: bool
     failure: Failure
-    def __init__(self, record: _Optional[_Union[PartRecord, _Mapping]] = ..., same_key: bool = ..., same_value: bool = ..., failure: _Optional[_Union[Failure, _Mapping]] = ...) -> None: ...
+    def __init__(self, record: _Optional[_Union[PartRecord, _Mapping]] = ..., same_key: _Optional[bool] = ..., same_value: _Optional[bool] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ...) -> None: ...

@@ -5,7 +5,7 @@ import warnings
 
 from millrace._proto import connector_pb2 as millrace_dot___proto_dot_connector__pb2
 
-GRPC_GENERATED_VERSION = '1.66.2'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -18,14 +18,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in millrace/_proto/connector_pb2_grpc.py depends on'
+        + ' but the generated code in millrace/_proto/connector_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class ConnectorStub(object):
+class ConnectorStub:
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -76,7 +76,7 @@ class ConnectorStub(object):
                 _registered_method=True)
 
 
-class ConnectorServicer(object):
+class ConnectorServicer:
     """Missing associated documentation comment in .proto file."""
 
     def Describe(self, request, context):
@@ -188,7 +188,7 @@ def add_ConnectorServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Connector(object):
+class Connector:
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod
@@ -408,7 +408,7 @@ class Connector(object):
             _registered_method=True)
 
 
-class TargetsStub(object):
+class TargetsStub:
     """Targets has optional calls on the tables of a sink. A program serves it at the same address as Connector.
     """
 
@@ -430,7 +430,7 @@ class TargetsStub(object):
                 _registered_method=True)
 
 
-class TargetsServicer(object):
+class TargetsServicer:
     """Targets has optional calls on the tables of a sink. A program serves it at the same address as Connector.
     """
 
@@ -469,7 +469,7 @@ def add_TargetsServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Targets(object):
+class Targets:
     """Targets has optional calls on the tables of a sink. A program serves it at the same address as Connector.
     """
 

@@ -2,7 +2,8 @@ from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message
-from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+from collections.abc import Iterable as _Iterable, Mapping as _Mapping
+from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
@@ -82,7 +83,7 @@ class ChangeOptions(_message.Message):
     deterministic: bool
     packed: bool
     transactions: bool
-    def __init__(self, deletes: bool = ..., state: bool = ..., state_key: _Optional[_Iterable[str]] = ..., deterministic: bool = ..., packed: bool = ..., transactions: bool = ...) -> None: ...
+    def __init__(self, deletes: _Optional[bool] = ..., state: _Optional[bool] = ..., state_key: _Optional[_Iterable[str]] = ..., deterministic: _Optional[bool] = ..., packed: _Optional[bool] = ..., transactions: _Optional[bool] = ...) -> None: ...
 
 class ConfigKey(_message.Message):
     __slots__ = ("name", "doc", "required", "default_value", "secret")
@@ -96,7 +97,7 @@ class ConfigKey(_message.Message):
     required: bool
     default_value: str
     secret: bool
-    def __init__(self, name: _Optional[str] = ..., doc: _Optional[str] = ..., required: bool = ..., default_value: _Optional[str] = ..., secret: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., doc: _Optional[str] = ..., required: _Optional[bool] = ..., default_value: _Optional[str] = ..., secret: _Optional[bool] = ...) -> None: ...
 
 class ApplyRequest(_message.Message):
     __slots__ = ("configure", "batch", "changes", "bundle")
@@ -143,7 +144,7 @@ class Configure(_message.Message):
     change_timeout_ms: int
     restarts: bool
     transactions: bool
-    def __init__(self, config: _Optional[_Mapping[str, str]] = ..., connector: _Optional[str] = ..., task: _Optional[int] = ..., changes: bool = ..., destination: bool = ..., bundles: bool = ..., change_timeout_ms: _Optional[int] = ..., restarts: bool = ..., transactions: bool = ...) -> None: ...
+    def __init__(self, config: _Optional[_Mapping[str, str]] = ..., connector: _Optional[str] = ..., task: _Optional[int] = ..., changes: _Optional[bool] = ..., destination: _Optional[bool] = ..., bundles: _Optional[bool] = ..., change_timeout_ms: _Optional[int] = ..., restarts: _Optional[bool] = ..., transactions: _Optional[bool] = ...) -> None: ...
 
 class ApplyResponse(_message.Message):
     __slots__ = ("configured", "result", "changes", "bundle")
@@ -209,7 +210,7 @@ class BatchResult(_message.Message):
     results: _containers.RepeatedCompositeFieldContainer[Result]
     handler_time_ns: int
     stuck: bool
-    def __init__(self, id: _Optional[int] = ..., results: _Optional[_Iterable[_Union[Result, _Mapping]]] = ..., handler_time_ns: _Optional[int] = ..., stuck: bool = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., results: _Optional[_Iterable[_Union[Result, _Mapping]]] = ..., handler_time_ns: _Optional[int] = ..., stuck: _Optional[bool] = ...) -> None: ...
 
 class Result(_message.Message):
     __slots__ = ("action", "records", "reason", "retriable", "trace", "retry_after_ms", "late")
@@ -227,7 +228,7 @@ class Result(_message.Message):
     trace: str
     retry_after_ms: int
     late: bool
-    def __init__(self, action: _Optional[_Union[Action, str]] = ..., records: _Optional[_Iterable[_Union[OutputRecord, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: bool = ..., trace: _Optional[str] = ..., retry_after_ms: _Optional[int] = ..., late: bool = ...) -> None: ...
+    def __init__(self, action: _Optional[_Union[Action, str]] = ..., records: _Optional[_Iterable[_Union[OutputRecord, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: _Optional[bool] = ..., trace: _Optional[str] = ..., retry_after_ms: _Optional[int] = ..., late: _Optional[bool] = ...) -> None: ...
 
 class OutputRecord(_message.Message):
     __slots__ = ("key", "value", "headers", "topic", "timestamp_ms")
@@ -331,7 +332,7 @@ class Change(_message.Message):
     changed: _containers.RepeatedScalarFieldContainer[str]
     context: bytes
     traceparent: str
-    def __init__(self, op: _Optional[str] = ..., table: _Optional[str] = ..., key: _Optional[_Iterable[str]] = ..., row: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., topic: _Optional[str] = ..., before: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., id: _Optional[str] = ..., schema: _Optional[str] = ..., sample: bool = ..., group: _Optional[int] = ..., origin: _Optional[str] = ..., transaction: _Optional[str] = ..., commit_time_ms: _Optional[int] = ..., changed: _Optional[_Iterable[str]] = ..., context: _Optional[bytes] = ..., traceparent: _Optional[str] = ...) -> None: ...
+    def __init__(self, op: _Optional[str] = ..., table: _Optional[str] = ..., key: _Optional[_Iterable[str]] = ..., row: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., topic: _Optional[str] = ..., before: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., id: _Optional[str] = ..., schema: _Optional[str] = ..., sample: _Optional[bool] = ..., group: _Optional[int] = ..., origin: _Optional[str] = ..., transaction: _Optional[str] = ..., commit_time_ms: _Optional[int] = ..., changed: _Optional[_Iterable[str]] = ..., context: _Optional[bytes] = ..., traceparent: _Optional[str] = ...) -> None: ...
 
 class Field(_message.Message):
     __slots__ = ("name", "type", "value")
@@ -355,7 +356,7 @@ class ChangeBatchResult(_message.Message):
     packed: PackedResults
     handler_time_ns: int
     stuck: bool
-    def __init__(self, id: _Optional[int] = ..., results: _Optional[_Iterable[_Union[ChangeResult, _Mapping]]] = ..., packed: _Optional[_Union[PackedResults, _Mapping]] = ..., handler_time_ns: _Optional[int] = ..., stuck: bool = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., results: _Optional[_Iterable[_Union[ChangeResult, _Mapping]]] = ..., packed: _Optional[_Union[PackedResults, _Mapping]] = ..., handler_time_ns: _Optional[int] = ..., stuck: _Optional[bool] = ...) -> None: ...
 
 class PackedResults(_message.Message):
     __slots__ = ("answered", "columns", "edit_changes", "edit_columns", "ends", "values")
@@ -381,7 +382,7 @@ class EditedColumn(_message.Message):
     name: str
     type: Type
     remove: bool
-    def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Type, str]] = ..., remove: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Type, str]] = ..., remove: _Optional[bool] = ...) -> None: ...
 
 class ChangeResult(_message.Message):
     __slots__ = ("action", "changes", "reason", "retriable", "state", "trace", "retry_after_ms", "late", "reports")
@@ -403,7 +404,7 @@ class ChangeResult(_message.Message):
     retry_after_ms: int
     late: bool
     reports: _containers.RepeatedCompositeFieldContainer[Change]
-    def __init__(self, action: _Optional[_Union[Action, str]] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: bool = ..., state: _Optional[_Union[StateUpdate, _Mapping]] = ..., trace: _Optional[str] = ..., retry_after_ms: _Optional[int] = ..., late: bool = ..., reports: _Optional[_Iterable[_Union[Change, _Mapping]]] = ...) -> None: ...
+    def __init__(self, action: _Optional[_Union[Action, str]] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: _Optional[bool] = ..., state: _Optional[_Union[StateUpdate, _Mapping]] = ..., trace: _Optional[str] = ..., retry_after_ms: _Optional[int] = ..., late: _Optional[bool] = ..., reports: _Optional[_Iterable[_Union[Change, _Mapping]]] = ...) -> None: ...
 
 class StateUpdate(_message.Message):
     __slots__ = ("value", "ttl_ms")

@@ -5,7 +5,7 @@ import warnings
 
 from millrace._proto import transform_pb2 as millrace_dot___proto_dot_transform__pb2
 
-GRPC_GENERATED_VERSION = '1.66.2'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -18,14 +18,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in millrace/_proto/transform_pb2_grpc.py depends on'
+        + ' but the generated code in millrace/_proto/transform_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class TransformStub(object):
+class TransformStub:
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -46,7 +46,7 @@ class TransformStub(object):
                 _registered_method=True)
 
 
-class TransformServicer(object):
+class TransformServicer:
     """Missing associated documentation comment in .proto file."""
 
     def Describe(self, request, context):
@@ -86,7 +86,7 @@ def add_TransformServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Transform(object):
+class Transform:
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod
