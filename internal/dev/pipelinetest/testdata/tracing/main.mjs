@@ -2,13 +2,14 @@
 import { context, propagation } from "@opentelemetry/api";
 import { W3CTraceContextPropagator } from "@opentelemetry/core";
 import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-proto";
-import { BasicTracerProvider, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base";
+import { SimpleSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
 
 const [sdk, kind] = process.argv.slice(2);
 const { onChange, onTransaction, serve } = await import(sdk);
 
 propagation.setGlobalPropagator(new W3CTraceContextPropagator());
-const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(new OTLPTraceExporter())] });
+const processor = new SimpleSpanProcessor({ exporter: new OTLPTraceExporter() });
+const provider = new TracerProvider({ spanProcessors: [processor] });
 const tracer = provider.getTracer("test");
 
 const handler = (name) => (input) => {
