@@ -1,11 +1,11 @@
 // How a form keeps its draft in the page's address, and what it says about values that stay out.
 
-import type { JSX } from 'preact'
+import type { DOMAttributes, JSX } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { refiner, route } from './route.ts'
 import { texts } from './texts.ts'
 
-type Handlers = Pick<JSX.DOMAttributes<HTMLElement>, 'onInputCapture' | 'onChange' | 'onFocusOut'>
+type Handlers = Pick<DOMAttributes<HTMLElement>, 'onInputCapture' | 'onChange' | 'onFocusOut'>
 
 /**
  * useAddress writes a query into the address, unless it is undefined. It returns handlers for the element around the

@@ -1,6 +1,6 @@
 // The fields of a connector's form, made of the keys that its class declares.
 
-import type { ComponentChildren, JSX } from 'preact'
+import type { ComponentChildren, JSX, TargetedEvent } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Config, ConfigInfo, ConfigInfos } from './api.ts'
 import { mask } from './draft.ts'
@@ -99,11 +99,12 @@ export function Field(p: {
     value: p.value,
     'aria-invalid': errors.length > 0,
     'aria-describedby': `errors:${v.name} about:${v.name}`, // a list, so these ids have no spaces
-    onInput: (e: JSX.TargetedEvent<HTMLInputElement | HTMLSelectElement>) => {
+    onInput: (e: TargetedEvent<HTMLInputElement | HTMLSelectElement>) => {
       setEdited(true)
       p.change(v.name, e.currentTarget.value)
     },
   }
+  const isHidden = secret ? !revealed() && !p.value.startsWith('${') : masked
   return (
     <div class="field">
       <label for={id}>
@@ -122,7 +123,7 @@ export function Field(p: {
       ) : (
         <input
           {...props}
-          type={(secret ? !revealed() && !p.value.startsWith('${') : masked) ? 'password' : 'text'}
+          {...(isHidden ? { type: 'password' } : { type: 'text' })}
           autocomplete={secret || masked ? 'new-password' : 'off'} // or the browser enters the console's login
           spellcheck={false}
           placeholder={secret ? t.secretHint : d.default_value ? t.default(d.default_value) : ''}

@@ -109,7 +109,7 @@ export function useAnswer<T>(
   const [state, set] = useState<{ key: string; answer?: T; error?: Error }>({ key: '' })
   const latest = useRef(fetcher)
   latest.current = fetcher
-  const again = useRef<() => void>()
+  const again = useRef<() => void>(undefined)
   useLayoutEffect(() => {
     const gone = new AbortController()
     let [running, wanted] = [false, false]

@@ -40,7 +40,7 @@ function usePreview(request: string, survey: () => Promise<Issue[]>) {
       (error: Error) => ({ issues, table: undefined, error }),
     )
   }, settled)
-  const known = useRef<PreviewedTable>()
+  const known = useRef<PreviewedTable>(undefined)
   if (answer?.table) known.current = answer.table
   const busy = settled !== request || (!answer && !error)
   return { known: known.current, found: answer?.issues ?? [], error: error ?? answer?.error, again, busy }

@@ -1,6 +1,6 @@
 // Follows one row to all targets of a pipeline.
 
-import type { JSX } from 'preact'
+import type { JSX, TargetedSubmitEvent } from 'preact'
 import { pipelinePath } from './api-pipelines.ts'
 import type { Status } from './api-status.ts'
 import type { Delivery, TracedChange, TracedRow, Verdict } from './api-trace.ts'
@@ -32,7 +32,7 @@ export function Trace({ status }: { status: Status }): JSX.Element {
   const t = texts.value.pipeline
   const { query, visit } = route.value
   const [table, key] = [query.get('table') ?? '', query.get('key') ?? '']
-  const submit = (event: JSX.TargetedSubmitEvent<HTMLFormElement>): void => {
+  const submit = (event: TargetedSubmitEvent<HTMLFormElement>): void => {
     event.preventDefault()
     const given = new FormData(event.currentTarget)
     const address = traceAddress(status.name, String(given.get('table')).trim(), String(given.get('key')).trim())
