@@ -301,4 +301,4 @@ func (x *host) log(line string) {
 	log.Log(context.Background(), level, "plugin output", "line", text)
 }
 
-var errNoJava = errors.New("plugin.path needs Java 17 or later: install it, or set JAVA_HOME to its directory")
+var errNoJava = errors.New("plugin.path needs Java 25 or later: install it, or set JAVA_HOME to its directory")
