@@ -22,7 +22,7 @@ jobs:
     # .ci/run needs root on Debian. The tests kill processes, which an init must reap, and mount
     # small file systems to fill them.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --shm-size 1g --privileged
     steps:
       - uses: actions/checkout@v5
@@ -30,6 +30,7 @@ jobs:
           fetch-depth: 0 # the linters check the changes since the first release
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/toolchains
       - run: .ci/run
 
   list-shards:
@@ -44,7 +45,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
       - id: list
         run: echo "names=$(make -s slow-shards | cut -d ' ' -f 1 | jq -Rnc '[inputs]')" >>"$GITHUB_OUTPUT"
 
@@ -58,7 +59,7 @@ jobs:
         name: ${{ fromJSON(needs.list-shards.outputs.names) }}
     # Some shards create namespaces and containers of their own.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --shm-size 1g --privileged
     steps:
       - uses: actions/checkout@v5
@@ -66,6 +67,7 @@ jobs:
           fetch-depth: 0 # the tests of upgrades build earlier releases
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/toolchains
       - run: make install-test-tools EXTRA=release
       - if: matrix.name == 'rust'
         uses: dtolnay/rust-toolchain@stable
@@ -87,7 +89,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
       - run: go run golang.org/x/vuln/cmd/govulncheck@v1.10.0 -tags grpcnotrace ./...
         working-directory: ${{ matrix.module }}
