@@ -8,6 +8,9 @@ runs:
     - uses: mamba-org/setup-micromamba@v2
       with:
         environment-name: toolchains
-        create-args: -c conda-forge python=3.14 nodejs=26 openjdk=25 maven=3.10
+        create-args: -c conda-forge python=3.14 nodejs=26 openjdk=25
     - run: echo "$MAMBA_ROOT_PREFIX/envs/toolchains/bin" >>"$GITHUB_PATH"
       shell: bash
+    - uses: stCarolas/setup-maven@v5
+      with:
+        maven-version: 3.10.3
