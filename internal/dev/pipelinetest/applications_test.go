@@ -147,7 +147,8 @@ func prepareZabbix(t *testing.T, d *database) func(int) {
 }
 
 func wagtail(t *testing.T, d *database, args ...string) {
-	output(t, d.command(unpack(t, "wagtail")+"/bin/python", append([]string{"testdata/wagtail_site.py"}, args...)...))
+	python := unpack(t, "wagtail") + "/env/bin/python"
+	output(t, d.command(python, append([]string{"testdata/wagtail_site.py"}, args...)...))
 }
 
 // prepareWagtail leaves nearly all migrations for the time in which the pipelines run.

@@ -63,13 +63,14 @@ func (a *scriptedApplication) run(d *database, action string) {
 		}
 		return d.applicationURL(mysql)
 	}
+	python := a.root + "/env/bin/python"
 	args := map[string][]string{
 		"roundcube": {
 			a.root + "/bin/php", "-n", "-c", a.root + "/php.ini", scripts + "/roundcube.php", a.root,
 			address("mysql", "pgsql"),
 		},
-		"mlflow": {"python3", "-S", scripts + "/mlflow_store.py", address("mysql+pymysql", "postgresql")},
-		"django": {"python3", "-S", scripts + "/django_shop.py", address("mysql", "postgresql")},
+		"mlflow": {python, "-S", scripts + "/mlflow_store.py", address("mysql+pymysql", "postgresql")},
+		"django": {python, "-S", scripts + "/django_shop.py", address("mysql", "postgresql")},
 	}[a.name]
 	path := a.root + "/lib"
 	if a.upgraded {

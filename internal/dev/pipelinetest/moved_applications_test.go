@@ -185,7 +185,7 @@ type airflow struct {
 }
 
 func (a airflow) run(d *database, args ...string) {
-	cmd := exec.CommandContext(a.t.Context(), unpack(a.t, "airflow")+"/bin/python",
+	cmd := exec.CommandContext(a.t.Context(), unpack(a.t, "airflow")+"/env/bin/python",
 		append([]string{"-m", "airflow"}, args...)...)
 	cmd.Env = append(os.Environ(), "AIRFLOW_HOME="+a.home, "AIRFLOW__CORE__LOAD_EXAMPLES=false",
 		"AIRFLOW__DATABASE__SQL_ALCHEMY_CONN="+d.applicationURL("postgresql"))

@@ -163,7 +163,8 @@ INSERT INTO t VALUES (25, 50, NULL)`)
 }
 
 func migrateBlog(t *testing.T, d *database, version string) string {
-	cmd := d.command("python3", "testdata/return/manage.py", d.kind, "migrate", "blog", version)
+	cmd := d.command(unpack(t, "django")+"/env/bin/python",
+		"testdata/return/manage.py", d.kind, "migrate", "blog", version)
 	cmd.Env = append(cmd.Env, "PYTHONPATH="+unpack(t, "django")+"/lib")
 	return string(output(t, cmd))
 }
