@@ -69,8 +69,8 @@ func Example() {
 	for range 2 {
 		task := plugin.NewSource()
 		err := task.Open(ctx, connectors.SourceContext{
-			TaskContext: connectors.TaskContext{Config: map[string]string{"topic": "numbers"}},
-			Offset:      func(context.Context, map[string]any) (map[string]any, error) { return stored, nil },
+			Config: map[string]string{"topic": "numbers"},
+			Offset: func(context.Context, map[string]any) (map[string]any, error) { return stored, nil },
 		})
 		if err != nil {
 			fmt.Println(err)

@@ -15,10 +15,8 @@ func PreviewOf(newTask func() SourceTask) func(context.Context, map[string]strin
 		task := newTask()
 		defer func() { err = errors.Join(err, task.Close()) }()
 		if err := task.Open(ctx, SourceContext{
-			TaskContext: TaskContext{
-				Connector: config["name"], Tasks: 1, Epoch: 1, Config: config, Logger: slog.New(slog.DiscardHandler),
-				Report: func(map[string]string) {}, Moved: func() {},
-			},
+			Connector: config["name"], Tasks: 1, Epoch: 1, Config: config, Logger: slog.New(slog.DiscardHandler),
+			Report: func(map[string]string) {}, Moved: func() {},
 			Offset: func(context.Context, map[string]any) (map[string]any, error) { return nil, nil },
 		}); err != nil {
 			return nil, err

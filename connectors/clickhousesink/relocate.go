@@ -158,7 +158,7 @@ func (rl *rowRelocator) addLive(
 	if values[1] != "0" {
 		return nil
 	}
-	r := liveRow{row: row{shape: s, data: make(record.Row, len(columns)), from: &partition{base: math.MaxUint64}}}
+	r := liveRow{shape: s, data: make(record.Row, len(columns)), from: &partition{base: math.MaxUint64}}
 	if r.version, err = strconv.ParseUint(values[0], 10, 64); err != nil {
 		return err
 	}

@@ -403,7 +403,7 @@ func (s *sourceTable) change(op record.Op, values []any) {
 	if op == record.OpDelete {
 		c.Before, c.After = c.After, nil
 	}
-	m := message{Record: record.Record{Topic: s.topic(), Value: c}}
+	m := message{Topic: s.topic(), Value: c}
 	if s.order != "" {
 		m.Headers = []record.Header{record.TextHeader(guard.MarkHeader, s.order)}
 	}

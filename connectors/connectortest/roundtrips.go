@@ -45,7 +45,7 @@ func (c RoundTrips) Run(t *testing.T) {
 	defer proxy.Close()
 	open := func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask { return c.Open(t, tc, proxy.Addr()) }
 	r := &eventRun{
-		Tables: Tables{Open: open, Column: c.Column}, t: t, prefix: "trips_", clock: time.Now(),
+		Open: open, Column: c.Column, t: t, prefix: "trips_", clock: time.Now(),
 		config: map[string]string{"schema.evolution": "evolve", contract.PipelineKey: "trips"},
 	}
 	r.newConnector()

@@ -30,9 +30,9 @@ func FuzzText(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text []byte, kind byte) {
 		read := func(from position) (got []string, at []position) {
-			s := &source{maxRecord: 64, log: slog.New(slog.DiscardHandler), textConfig: textConfig{encoding: encodingAuto}}
+			s := &source{maxRecord: 64, log: slog.New(slog.DiscardHandler), encoding: encodingAuto}
 			c := &heard{content: memory{bytes.NewReader(text)}, tell: func(int64) {}, alive: func() error { return nil }}
-			j := &job{source: s, found: found{name: "a", size: int64(len(text))}, c: c, p: &from, grows: true}
+			j := &job{source: s, name: "a", size: int64(len(text)), c: c, p: &from, grows: true}
 			r, err := j.openLines([]string{formatCSV, formatJSON}[kind%2])
 			if err != nil {
 				return nil, nil

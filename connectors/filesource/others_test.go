@@ -174,7 +174,7 @@ func FuzzSheet(f *testing.F) {
 	f.Fuzz(func(t *testing.T, sheet string) {
 		book := editedOrders(t, ordersSheet, func(string) string { return sheet })
 		c := &heard{content: memory{bytes.NewReader(book)}, tell: func(int64) {}, alive: func() error { return nil }}
-		j := &job{source: &source{log: slog.New(slog.DiscardHandler)}, found: found{size: int64(len(book))}, c: c}
+		j := &job{source: &source{log: slog.New(slog.DiscardHandler)}, size: int64(len(book)), c: c}
 		j.p = &position{}
 		r, err := j.openSheet()
 		if err != nil {

@@ -76,10 +76,11 @@ func (r *run) drain(t *testing.T, config map[string]string) (findings []connecto
 	t.Helper()
 	s := &source{}
 	tc := connectors.SourceContext{
-		TaskContext: connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)},
+		Config: config, Logger: slog.New(slog.DiscardHandler),
+
+		Findings: func(_ string, found []connectors.Finding) { findings = found },
+		Offset:   func(context.Context, map[string]any) (map[string]any, error) { return r.stored, nil },
 	}
-	tc.Findings = func(_ string, found []connectors.Finding) { findings = found }
-	tc.Offset = func(context.Context, map[string]any) (map[string]any, error) { return r.stored, nil }
 	if err := s.Open(t.Context(), tc); err != nil {
 		t.Fatal(err)
 	}

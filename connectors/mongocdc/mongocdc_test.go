@@ -84,11 +84,9 @@ func begin(t *testing.T, cfg map[string]string, offset map[string]any) (*source,
 	t.Helper()
 	task := &source{}
 	err := task.Open(t.Context(), connectors.SourceContext{
-		TaskContext: connectors.TaskContext{
-			Connector: "c", Config: cfg, Logger: testkit.Logger(t), Report: func(map[string]string) {},
-			Findings: func(check string, found []connectors.Finding) { findings.Store(findingsKey{task, check}, found) },
-		},
-		Offset: func(context.Context, map[string]any) (map[string]any, error) { return offset, nil },
+		Connector: "c", Config: cfg, Logger: testkit.Logger(t), Report: func(map[string]string) {},
+		Findings: func(check string, found []connectors.Finding) { findings.Store(findingsKey{task, check}, found) },
+		Offset:   func(context.Context, map[string]any) (map[string]any, error) { return offset, nil },
 	})
 	t.Cleanup(func() { _ = task.Close() })
 	return task, err

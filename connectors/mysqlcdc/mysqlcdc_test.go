@@ -105,11 +105,9 @@ func openIn(t *testing.T, cluster string, cfg map[string]string, offset map[stri
 	t.Helper()
 	task, offsets := newTested(offset)
 	err := task.Open(t.Context(), connectors.SourceContext{
-		TaskContext: connectors.TaskContext{
-			Connector: "c", ClusterID: cluster, Config: cfg, Logger: testkit.Logger(t), Report: func(map[string]string) {},
-			Findings: func(check string, found []connectors.Finding) { task.findings.Store(check, found) },
-		},
-		Offset: offsets,
+		Connector: "c", ClusterID: cluster, Config: cfg, Logger: testkit.Logger(t), Report: func(map[string]string) {},
+		Findings: func(check string, found []connectors.Finding) { task.findings.Store(check, found) },
+		Offset:   offsets,
 	})
 	if err != nil {
 		_ = task.Close()

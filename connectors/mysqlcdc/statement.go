@@ -50,7 +50,7 @@ type cursor struct {
 }
 
 func newCursor(sql, db string, d dialect) *cursor {
-	c := &cursor{lexer: lexer{dialect: d, rest: sql}, db: db}
+	c := &cursor{dialect: d, rest: sql, db: db}
 	c.step()
 	return c
 }

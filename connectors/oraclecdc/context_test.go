@@ -33,8 +33,8 @@ func TestContextInPipeline(t *testing.T) {
 	task := tabular.Adapt(&plugin, config).NewSource()
 	defer task.Close()
 	if err := task.Open(t.Context(), connectors.SourceContext{
-		TaskContext: connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)},
-		Offset:      func(context.Context, map[string]any) (map[string]any, error) { return nil, nil },
+		Config: config, Logger: slog.New(slog.DiscardHandler),
+		Offset: func(context.Context, map[string]any) (map[string]any, error) { return nil, nil },
 	}); err != nil {
 		t.Fatal(err)
 	}

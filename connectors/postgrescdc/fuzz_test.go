@@ -115,7 +115,7 @@ func TestKeyOfThen(t *testing.T) {
 	for _, c := range []struct{ now, want []string }{{[]string{"b", "a"}, []string{"b", "a"}}, {[]string{"c"}, []string{"a", "b"}}, {nil, []string{"a", "b"}}} {
 		columns := []record.Column{{Name: "a"}, {Name: "b"}, {Name: "c"}}
 		sh := &shape{id: tableID{"s", "t"}}
-		cat := &catalogTable{tableKeys: tableKeys{key: c.now}}
+		cat := &catalogTable{key: c.now}
 		if err := (&schema{set: &settings{filter: filter{all}}}).build(sh, cat, columns, m); err != nil {
 			t.Fatal(err)
 		}

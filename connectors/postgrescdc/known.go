@@ -148,9 +148,7 @@ type knownTables struct {
 
 func newKnownTables() *knownTables {
 	return &knownTables{
-		knownHead: knownHead{
-			Sightings: map[uint32]*sighting{}, Routed: map[uint32]*sighting{}, Truncated: map[uint32]lsn{},
-		},
+		Sightings: map[uint32]*sighting{}, Routed: map[uint32]*sighting{}, Truncated: map[uint32]lsn{},
 		byName: map[tableID]*tableState{}, byOID: map[uint32]*tableState{},
 	}
 }

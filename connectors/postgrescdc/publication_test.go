@@ -455,8 +455,8 @@ func logged(t *testing.T, cfg map[string]string, offset map[string]any) (task *s
 		}
 	}
 	err = task.Open(t.Context(), connectors.SourceContext{
-		TaskContext: connectors.TaskContext{Connector: "c", Config: cfg, Logger: logger, Findings: findings},
-		Offset:      func(context.Context, map[string]any) (map[string]any, error) { return offset, nil },
+		Connector: "c", Config: cfg, Logger: logger, Findings: findings,
+		Offset: func(context.Context, map[string]any) (map[string]any, error) { return offset, nil },
 	})
 	t.Cleanup(func() { _ = task.Close() })
 	return task, log, err

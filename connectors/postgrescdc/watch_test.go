@@ -59,13 +59,11 @@ func (r *replica) start() {
 	r.task, r.findings = task, map[string][]connectors.Finding{}
 	r.t.Cleanup(func() { _ = task.Close() })
 	err := task.Open(r.t.Context(), connectors.SourceContext{
-		TaskContext: connectors.TaskContext{
-			Connector: "c", Config: r.cfg, Logger: testkit.Logger(r.t),
-			Findings: func(check string, findings []connectors.Finding) {
-				r.mu.Lock()
-				defer r.mu.Unlock()
-				r.findings[check] = findings
-			},
+		Connector: "c", Config: r.cfg, Logger: testkit.Logger(r.t),
+		Findings: func(check string, findings []connectors.Finding) {
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			r.findings[check] = findings
 		},
 		Offset: func(_ context.Context, partition map[string]any) (position map[string]any, err error) {
 			if raw := r.stored[fmt.Sprint(partition)]; raw != nil {

@@ -22,9 +22,7 @@ func TestServerDropsFrozenConsumer(t *testing.T) {
 		s := &source{}
 		defer s.Close()
 		return s.Open(t.Context(), connectors.SourceContext{
-			TaskContext: connectors.TaskContext{
-				Config: map[string]string{queue.URL: "amqp://" + addr, Queue: name}, Logger: testkit.Logger(t),
-			},
+			Config: map[string]string{queue.URL: "amqp://" + addr, Queue: name}, Logger: testkit.Logger(t),
 			Offset: func(context.Context, map[string]any) (map[string]any, error) { return nil, nil },
 		})
 	}

@@ -127,8 +127,8 @@ func cutoverOf(c contract.Copies) cutover.Cutover {
 	}
 	chosen := choicesOf(c.Config, c.Target.Postgres)
 	out := cutover.Cutover{
-		Databases: cutover.Databases{Source: pool(c.Source), Target: pool(c.Target)},
-		Tables:    c.Tables, ColumnName: chosen.columnName,
+		Source: pool(c.Source), Target: pool(c.Target),
+		Tables: c.Tables, ColumnName: chosen.columnName,
 		Application: chosen.application, Installed: chosen.installed != nil, Live: c.Live, HasSteps: c.HasSteps,
 	}
 	if c.Config[contract.BaselineKey] != "" {

@@ -28,7 +28,7 @@ type pendingBatch struct {
 // describe returns the pending changes of the records before end.
 func (p *parallel) describe(tables []*pending, end int, canCut func(position int) bool) *pendingBatch {
 	work := &pendingBatch{
-		Batch: schedule.Batch{End: end, CanCut: canCut}, tables: tables, onStream: p.connections.onStream,
+		End: end, CanCut: canCut, tables: tables, onStream: p.connections.onStream,
 		clashing: p.clashes.recent(time.Now()),
 	}
 	for _, table := range tables {

@@ -140,10 +140,10 @@ func (ch *ChangeHistory) Undo(ctx context.Context, id uint64, back bool, do *api
 	if change == nil {
 		return nil, fault.New(fault.NotFound, "The history has no change %d: it keeps only the latest ones", id)
 	}
-	u := &undoing{Undo: api.Undo{
+	u := &undoing{
 		Change: id, Name: change.Name, Action: "none", Text: []string{}, Diff: []api.KeyChange{}, Problems: []string{},
 		State: configIndex(now),
-	}}
+	}
 	switch {
 	case change.Kind == commandv1.ChangeKind_CHANGE_KIND_DRAINED,
 		change.Kind == commandv1.ChangeKind_CHANGE_KIND_UNDRAINED:

@@ -59,9 +59,10 @@ type changeStore struct {
 // keepChanges writes each change of the history to a topic, while this node leads. It returns when ctx ends. Nothing
 // waits for it: the state keeps the latest changes, and any later leader writes those that the topic lacks.
 func (ch *ChangeHistory) keepChanges(ctx context.Context, log *slog.Logger) {
-	s := &changeStore{cluster: ch.cluster, optional: ch.optional, log: log, topicWriter: topicWriter{
+	s := &changeStore{
+		cluster: ch.cluster, optional: ch.optional, log: log,
 		kafka: ch.kafka, topic: ch.kafka.ownTopic("history"), config: kafka.HistoryTopicConfig(),
-	}}
+	}
 	s.run(ctx, s.sync, func(err error) {
 		log.Warn("cannot copy the cluster's history to Kafka, so only the latest changes are kept. "+
 			"Check that the brokers run, and that this node may create, read and write the topic",

@@ -136,10 +136,10 @@ func (w wired) pipeline(topic string) []*hop {
 	}
 	var out []*hop
 	for _, t := range order {
-		out = append(out, &hop{TrailHop: api.TrailHop{
+		out = append(out, &hop{
 			Topic: t, Connectors: orEmpty(w.writers[t]),
 			DeadLetters: len(w.dead[t]) > 0,
-		}})
+		})
 	}
 	for t, names := range w.dead {
 		used := slices.ContainsFunc(names, func(name string) bool {
@@ -149,7 +149,7 @@ func (w wired) pipeline(topic string) []*hop {
 			})
 		})
 		if used && !slices.Contains(order, t) && len(out) < 2*trailHops {
-			out = append(out, &hop{TrailHop: api.TrailHop{Topic: t, Connectors: names, DeadLetters: true}})
+			out = append(out, &hop{Topic: t, Connectors: names, DeadLetters: true})
 		}
 	}
 	return out

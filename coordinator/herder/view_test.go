@@ -7,7 +7,6 @@ import (
 
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api/fault"
-	"github.com/millrace/millrace/internal/kafka"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
@@ -104,7 +103,7 @@ func TestViewTrustsOnlyCurrentReports(t *testing.T) {
 
 func TestKafkaAccessFindsGroupOfSink(t *testing.T) {
 	t.Parallel()
-	k := &kafkaAccess{Kafka{Config: kafka.Config{Brokers: []string{"b:9092"}}}, clusterView{newMemoryCluster(t)}}
+	k := &kafkaAccess{Kafka{Brokers: []string{"b:9092"}}, clusterView{newMemoryCluster(t)}}
 	s, err := k.storedBy(&state.Connector{Name: "lake", Config: sinkConfig("lake")})
 	if err != nil || s.source != nil || s.group.Name != "connect-lake" || s.group.Kafka.Brokers[0] != "b:9092" {
 		t.Errorf("got %+v, %v", s, err)

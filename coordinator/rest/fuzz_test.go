@@ -17,7 +17,6 @@ import (
 	"github.com/millrace/millrace/coordinator"
 	"github.com/millrace/millrace/coordinator/herder"
 	"github.com/millrace/millrace/coordinator/rest"
-	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/telemetry/loglevel"
 	"github.com/millrace/millrace/internal/telemetry/logring"
 	"github.com/millrace/millrace/internal/telemetry/obs"
@@ -64,7 +63,7 @@ func handler(f testing.TB) http.Handler {
 		Advertise: "example.com:80", // as httptest has it
 		Herder: herder.New(
 			c,
-			herder.Kafka{Config: kafka.Config{Brokers: []string{"127.0.0.1:1"}}, OffsetsTopic: "offsets"},
+			herder.Kafka{Brokers: []string{"127.0.0.1:1"}, OffsetsTopic: "offsets"},
 		),
 		Leader:         func(context.Context) (string, bool) { return "127.0.0.1:1", true },
 		KafkaClusterID: func() string { return "" },

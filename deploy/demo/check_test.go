@@ -8,9 +8,9 @@ import (
 
 func TestCheckEventsFindsEachFault(t *testing.T) {
 	history := map[uint64][]shop.Made{7: {
-		{Change: shop.Change{ID: 7, Op: shop.Insert, Seq: 1}, At: 1},
-		{Change: shop.Change{ID: 7, Op: shop.Update, Seq: 2}, At: 2},
-		{Change: shop.Change{ID: 7, Op: shop.Delete, Seq: 2}, At: 3},
+		{ID: 7, Op: shop.Insert, Seq: 1, At: 1},
+		{ID: 7, Op: shop.Update, Seq: 2, At: 2},
+		{ID: 7, Op: shop.Delete, Seq: 2, At: 3},
 	}}
 	updated, deleted := event{order: 7, seq: 2}, event{order: 7, deleted: true}
 	if err := checkEvents("the target", history, 1, []event{updated, deleted}); err != nil {

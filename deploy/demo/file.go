@@ -95,7 +95,7 @@ func (s *fileShop) History() map[uint64][]shop.Made {
 	defer s.mu.Unlock()
 	history := map[uint64][]shop.Made{}
 	for _, o := range s.orders {
-		history[o.ID] = []shop.Made{{Change: shop.Change{ID: o.ID, Op: shop.Insert, Seq: o.Seq}, At: o.Seq}}
+		history[o.ID] = []shop.Made{{ID: o.ID, Op: shop.Insert, Seq: o.Seq, At: o.Seq}}
 	}
 	return history
 }

@@ -73,7 +73,7 @@ func (c *Comparison) newPredictor(ctx context.Context) (*predictor, error) {
 // expression returns a column of text that the server computes.
 func (s *side) expression(text string) *column {
 	return &column{
-		Column: record.Column{Type: "text", Family: record.FamilyText}, pg: s.Postgres, collation: "default",
+		Type: "text", Family: record.FamilyText, pg: s.Postgres, collation: "default",
 		quoted: "(" + text + ")",
 	}
 }

@@ -75,7 +75,7 @@ func (p Place) withAbsent(all [2][]*column) []*column {
 	}
 	for _, name := range names {
 		if find(all[1], name) == nil {
-			all[1] = append(all[1], &column{Column: record.Column{Name: name}, neutral: true})
+			all[1] = append(all[1], &column{Name: name, neutral: true})
 		}
 	}
 	return all[1]

@@ -156,7 +156,7 @@ func (k *checkpoint) notePassed(label string, m *kafka.Fetched, hasShape bool) {
 // sightingOf returns a message's table, and the news in its event e, which may be nil.
 func sightingOf(m *kafka.Fetched, e *tableevent.Event) contracts.Sighting {
 	label, isStream := tableevent.StreamOf(m)
-	seen := contracts.Sighting{Table: contracts.Table{Name: label.Table, Topic: label.Topic}}
+	seen := contracts.Sighting{Name: label.Table, Topic: label.Topic}
 	if e == nil {
 		return seen
 	}

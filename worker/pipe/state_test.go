@@ -98,8 +98,8 @@ func TestStateIsExactlyOnce(t *testing.T) {
 
 // A sink must not remove the rows that a function has dropped as duplicates.
 func TestStateHidesReloads(t *testing.T) {
-	c := &crew{Deps: runner.Deps{Progress: runner.NewProgress()}, opts: counting(), state: &taskState{}}
-	ended := tableevent.Event{TableEvent: connectors.TableEvent{Kind: connectors.TableReloadEnded, Reload: "1"}}
+	c := &crew{Progress: runner.NewProgress(), opts: counting(), state: &taskState{}}
+	ended := tableevent.Event{Kind: connectors.TableReloadEnded, Reload: "1"}
 	headers, _ := ended.Encode()
 	in := []kafka.Fetched{{Topic: "in", Headers: headers}, {Topic: "other", Headers: headers}}
 	if err := c.hideReloads(in); err != nil {

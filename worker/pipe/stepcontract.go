@@ -28,10 +28,11 @@ func newStepCheckpoint(book *contractBook, o *Options) *checkpoint {
 	if contract == nil {
 		return nil
 	}
-	step := &checkedStep{name: o.Name, Step: contracts.Step{
-		ID: contract.ID, Upstream: book.upstream, Rewritten: book.rewritten,
+	step := &checkedStep{
+		name: o.Name,
+		ID:   contract.ID, Upstream: book.upstream, Rewritten: book.rewritten,
 		Gets: func(t contracts.Table) bool { return o.Tables == nil || o.Tables.MatchString(t.Topic) },
-	}}
+	}
 	book.upstream = fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, book.upstream, contract.ID, o.Tables)))
 	book.rewritten = slices.Concat(book.rewritten, contract.Needs.Masks)
 	return newCheckpoint(book, step)

@@ -49,7 +49,7 @@ func TestCommitPoints(t *testing.T) {
 }
 
 func truncationEvent(t *testing.T, m kafka.Message, kind connectors.TableEventKind) kafka.Message {
-	e := tableevent.Event{TableEvent: connectors.TableEvent{Kind: kind, Name: "d.t", Reload: "r", Cause: "truncate"}}
+	e := tableevent.Event{Kind: kind, Name: "d.t", Reload: "r", Cause: "truncate"}
 	headers, err := e.Encode()
 	if err != nil {
 		t.Fatal(err)

@@ -12,11 +12,9 @@ import (
 // sendRename sends the event of a rename within schema d.
 func (r *rig) sendRename(from, to, id string) {
 	e := tableevent.Event{
-		TableEvent: connectors.TableEvent{
-			Kind: connectors.TableDescribed, Name: "d." + to, Connector: "src",
-			Definition: &connectors.TableDefinition{ID: id},
-		},
-		Rename: &tableevent.Rename{Former: tableevent.Former{Schema: "d", Name: from}},
+		Kind: connectors.TableDescribed, Name: "d." + to, Connector: "src",
+		Definition: &connectors.TableDefinition{ID: id},
+		Rename:     &tableevent.Rename{Former: tableevent.Former{Schema: "d", Name: from}},
 	}
 	headers, err := e.Encode()
 	r.must(err)

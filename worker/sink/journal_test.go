@@ -180,11 +180,11 @@ func (r *rig) send(stream, entries string) {
 		switch kind {
 		case connectors.TableDescribed, connectors.TableReloadBegun, connectors.TableReloadEnded,
 			connectors.TableDropped, connectors.StreamSynced, connectors.SavedRowsRequest:
-			e := tableevent.Event{TableEvent: connectors.TableEvent{
+			e := tableevent.Event{
 				Kind: kind, Name: part[0], Connector: "src", Token: 7, Definition: &connectors.TableDefinition{
 					ID: part[2], ForeignKeys: []connectors.ForeignKey{{Parent: part[3], Unlogged: part[3] != ""}},
 				},
-			}}
+			}
 			if part[2] == "truncated" {
 				e.Cause = "was truncated"
 			}

@@ -107,7 +107,7 @@ func (p *parkedKeys) isFull(t *table, k *parkedKey, offset int64) bool {
 func (p *parkedKeys) add(t *table, key []byte, at parked.Place) *parkedKey {
 	k := p.find(t, key)
 	if k == nil {
-		k = &parkedKey{Key: parked.Key{Topic: t.tp.Topic, Table: t.Name, Hash: hashKey(key)}, table: t}
+		k = &parkedKey{Topic: t.tp.Topic, Table: t.Name, Hash: hashKey(key), table: t}
 		p.adopt(k)
 	}
 	index, _ := k.Find(at)

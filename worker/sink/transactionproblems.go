@@ -99,7 +99,7 @@ func (p *transactionProblems) report(ctx context.Context, notes connectors.Notes
 
 func (p *transactionProblems) queueOf(t *whole.Transaction) parked.Queue {
 	q := parked.Queue{
-		QueueID: parked.QueueID{Table: t.Tables[0]}, Step: "transaction", Row: t.ID, Cause: p.findingOf(t).Message,
+		Table: t.Tables[0], Step: "transaction", Row: t.ID, Cause: p.findingOf(t).Message,
 		SinceMS: t.TimeMS, Waiting: int64(t.Size.Changes), Tables: t.Tables,
 		Busy: t.Failure != nil && t.Failure.Retriable,
 	}

@@ -26,10 +26,11 @@ func TestTellAnew(t *testing.T) {
 		if err := a.EnsureTopic(t.Context(), topic, kafka.TopicConfig{Partitions: 1, Replication: 1}); err != nil {
 			t.Fatal(err)
 		}
-		o := &offsets{admin: a, Deps: runner.Deps{
+		o := &offsets{
+			admin: a,
 			Kafka: b.kafka, OffsetsTopic: topic, Offsets: &kafka.OffsetReader{}, Progress: runner.NewProgress(),
 			Logger: slog.New(slog.DiscardHandler), Connector: "counter", Epoch: 1, Settings: s,
-		}}
+		}
 		if _, err := o.of(t.Context(), map[string]any{"source": "counter"}); err != nil {
 			t.Fatal(err)
 		}

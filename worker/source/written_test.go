@@ -43,8 +43,8 @@ func TestWritten(t *testing.T) {
 		want := make([]connectors.Written, 7)
 		b.each(t, topic, func(m kafka.Fetched) {
 			want[strings.IndexByte("1234567", m.Value[0])] = connectors.Written{
-				TopicPartition: connectors.TopicPartition{Topic: m.Topic, Partition: m.Partition},
-				Offset:         m.Offset, TimestampMS: m.TimestampMS,
+				Topic: m.Topic, Partition: m.Partition,
+				Offset: m.Offset, TimestampMS: m.TimestampMS,
 			}
 		})
 		if !slices.Equal(got, want) || want[6].Offset < 4 {

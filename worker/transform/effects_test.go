@@ -30,8 +30,10 @@ func canalMessage(table, op, rows string, headers ...string) kafka.Fetched {
 // describedBy returns a table event with a sample.
 func describedBy(t *testing.T, sample kafka.Fetched) kafka.Fetched {
 	t.Helper()
-	e := tableevent.Event{Sample: &tableevent.Sample{Key: sample.Key, Value: sample.Value}}
-	e.Kind = connectors.TableDescribed
+	e := tableevent.Event{
+		Sample: &tableevent.Sample{Key: sample.Key, Value: sample.Value},
+		Kind:   connectors.TableDescribed,
+	}
 	headers, err := e.Encode()
 	if err != nil {
 		t.Fatal(err)

@@ -58,7 +58,7 @@ type lane struct {
 }
 
 func laneOf(r *record.Record) lane {
-	l := lane{TopicPartition: connectors.TopicPartition{Topic: r.From(), Partition: connectors.HomePartition(r.Partition)}}
+	l := lane{Topic: r.From(), Partition: connectors.HomePartition(r.Partition)}
 	if c, ok := r.Value.(*record.ChangeEvent); ok && r.Origin != "" {
 		l.routed, l.database, l.table = r.Topic, c.Table.Database, c.Table.Name
 	}

@@ -156,14 +156,12 @@ func (c *capture) start() {
 	c.t.Log("start")
 	c.task = c.newTask()
 	c.check(c.task.Open(c.t.Context(), connectors.SourceContext{
-		TaskContext: connectors.TaskContext{
-			Connector: c.config["name"], Config: c.config, Logger: testkit.Logger(c.t), Gaps: c.gaps,
-			Findings: func(check string, list []connectors.Finding) { c.reported.Store(check, fmt.Sprint(list)) },
-			Report: func(detail map[string]string) {
-				for key, value := range detail {
-					c.reported.Store(key, value)
-				}
-			},
+		Connector: c.config["name"], Config: c.config, Logger: testkit.Logger(c.t), Gaps: c.gaps,
+		Findings: func(check string, list []connectors.Finding) { c.reported.Store(check, fmt.Sprint(list)) },
+		Report: func(detail map[string]string) {
+			for key, value := range detail {
+				c.reported.Store(key, value)
+			}
 		},
 		Whole: true,
 		State: func(context.Context) (connectors.State, error) { return maps.Clone(c.state), nil },

@@ -65,7 +65,7 @@ func TestCasesWithSideTables(t *testing.T) {
 	cases.Keyless, cases.Skip["partitions"] = true, "the sink reads only stream topics"
 	cases.Open = func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
 		t.Cleanup(func() { clear(db.Tables) })
-		store := &memoryStore{noteStore: noteStore{notes: tc.Notes, required: true}, db: db}
+		store := &memoryStore{notes: tc.Notes, required: true, db: db}
 		f := New(tc, sideTarget{db}, Options{Format: "${table}", Evolves: true, Store: store})
 		db.shape = f.Shape
 		return &sideSink{stampSink{db: db, Follower: f}, store, offsets}

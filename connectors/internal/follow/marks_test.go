@@ -67,7 +67,7 @@ func TestConfirmTargetFindsDamage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, findings := t.Context(), map[string][]connectors.Finding{}
-			db := &markedTarget{memoryTarget: memoryTarget{Tables: map[string]*memoryTable{}}, tableMark: 5}
+			db := &markedTarget{Tables: map[string]*memoryTable{}, tableMark: 5}
 			tc := connectors.TaskContext{
 				Tasks: 1, Notes: mapNotes{}, Logger: slog.New(slog.DiscardHandler),
 				Findings: func(check string, list []connectors.Finding) { findings[check] = list },

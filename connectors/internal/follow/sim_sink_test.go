@@ -99,7 +99,7 @@ func (t *simTarget) start() {
 	}
 	options := Options{Format: "${table}", Evolves: true}
 	if t.hasSides {
-		store := &memoryStore{noteStore: noteStore{notes: t.notes, required: true}, db: &memoryTarget{}}
+		store := &memoryStore{notes: t.notes, required: true, db: &memoryTarget{}}
 		options.Store = store
 		t.follower = New(tc, sideTarget{t.db}, options)
 		t.task = &sideSink{stampSink{db: t.db, Follower: t.follower}, store, map[connectors.TopicPartition]int64{}}

@@ -202,7 +202,7 @@ func (s *simSource) announce(table string, kind connectors.TableEventKind) *conn
 	e.Sample = &tableevent.Sample{Key: sample.Key, Value: sample.Value}
 	headers, err := e.Encode()
 	s.sim.must(err)
-	s.publish(table, simMessage{Message: kafka.Message{Headers: headers}})
+	s.publish(table, simMessage{Headers: headers})
 	return &e.TableEvent
 }
 

@@ -98,8 +98,10 @@ type ColumnChanges struct {
 // PlanColumns compares two layouts of a table by column IDs. existing are the target's columns, and foldsCase is as in
 // Target. It does no I/O, and never drops a column that the source has not had.
 func PlanColumns(old, now Layout, existing []string, foldsCase bool, f Following) ColumnChanges {
-	p := columnPlanner{old: old, existing: existing, foldsCase: foldsCase}
-	p.Layout = Layout{Columns: now.Columns, Key: now.Key}
+	p := columnPlanner{
+		old: old, existing: existing, foldsCase: foldsCase,
+		Layout: Layout{Columns: now.Columns, Key: now.Key},
+	}
 	var key []string
 	for _, c := range old.Columns {
 		next, lives := now.Successor(old, c)

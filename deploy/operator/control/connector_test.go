@@ -43,7 +43,7 @@ func eventually(t testing.TB, what string, f func() error) {
 // source writes files of a directory into a topic.
 func (p *place) source(name string) *v1alpha1.Connector {
 	return &v1alpha1.Connector{
-		ObjectMeta: metav1.ObjectMeta{Namespace: p.ns, Name: name},
+		Namespace: p.ns, Name: name,
 		Spec: v1alpha1.ConnectorSpec{Name: p.name(name), Class: "file-source", Config: v1alpha1.Settings{
 			"file.path": p.t.TempDir(), "topic": p.name(name), "empty.poll.wait.ms": int64(100),
 			"topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": int64(1),

@@ -15,7 +15,7 @@ import (
 
 func (p *place) function(name string) *v1alpha1.Function {
 	return &v1alpha1.Function{
-		ObjectMeta: metav1.ObjectMeta{Namespace: p.ns, Name: name},
+		Namespace: p.ns, Name: name,
 		Spec: v1alpha1.FunctionSpec{
 			Name:     p.name(name),
 			Settings: v1alpha1.Settings{"function.address": "127.0.0.1:1", "function.start.timeout.ms": int64(500)},

@@ -51,8 +51,8 @@ func newDatabase(t *testing.T) string {
 
 func (p *place) pipeline(name string, definition map[string]any) *v1alpha1.Pipeline {
 	return &v1alpha1.Pipeline{
-		ObjectMeta: metav1.ObjectMeta{Namespace: p.ns, Name: name},
-		Spec:       v1alpha1.PipelineSpec{Name: p.name(name), Definition: definition},
+		Namespace: p.ns, Name: name,
+		Spec: v1alpha1.PipelineSpec{Name: p.name(name), Definition: definition},
 	}
 }
 

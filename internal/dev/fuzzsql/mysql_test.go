@@ -604,5 +604,5 @@ func (d *mysqlDialect) touch() (ops []op) {
 }
 
 func newMySQL(r *rand.Rand, maria, loaded bool) dialect {
-	return &mysqlDialect{numbers: numbers{r: r}, maria: maria, loaded: loaded}
+	return &mysqlDialect{r: r, maria: maria, loaded: loaded}
 }

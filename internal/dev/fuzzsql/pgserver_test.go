@@ -139,7 +139,7 @@ func pgServer(t *testing.T, s testkit.Postgres) *server {
 			return list(ctx, c, "SELECT format('ONLY %I.%I', schemaname, tablename) FROM pg_tables "+
 				"WHERE schemaname NOT IN ('pg_catalog','information_schema')")
 		},
-		make:    func(r *rand.Rand, _ bool) dialect { return &pgDialect{numbers: numbers{r: r}} },
+		make:    func(r *rand.Rand, _ bool) dialect { return &pgDialect{r: r} },
 		prepare: pgTypes,
 		url:     "postgres://" + s.User + ":" + s.Password + "@" + s.Addr,
 		quote:   func(name string) string { return `"` + doubled(name, `"`) + `"` },

@@ -54,7 +54,7 @@ func (d *pgDialect) ddl(then func(), statements ...string) op {
 
 // create makes a table, which may have partitions, inherit from another one or refer to it.
 func (d *pgDialect) create() op {
-	t := &pgTable{schema: one(d.r, d.schemas...), myTable: myTable{name: d.newName()}}
+	t := &pgTable{schema: one(d.r, d.schemas...), name: d.newName()}
 	cols := []string{}
 	for range 1 + d.r.IntN(6) {
 		c := myColumn{d.newName(), d.newType()}

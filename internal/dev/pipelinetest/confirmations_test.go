@@ -99,7 +99,7 @@ func TestOlderDumpAsks(t *testing.T) {
 		CREATE TABLE orders (id int PRIMARY KEY, g int); INSERT INTO orders SELECT generate_series(1, %[1]d), 7;
 		CREATE TABLE notes (v int); INSERT INTO notes SELECT generate_series(1, %[1]d)`
 	source := sourceServer(t, "postgres")(t)
-	r := emptySourceRun{tableRun: tableRun{tg: newTarget(t, "postgres", source), source: source, node: startNode(t)}}
+	r := emptySourceRun{tg: newTarget(t, "postgres", source), source: source, node: startNode(t)}
 	r.from.schema, r.targets = "public", []target{r.tg}
 	r.write(fmt.Sprintf(dump, 200))
 	r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: %q}], steps: [{sum: {table: orders, by: [g]}}],

@@ -24,7 +24,7 @@ type editRun struct {
 
 func startEditRun(t *testing.T, source *database, url string) *editRun {
 	r := &editRun{
-		tableRun: tableRun{source: source, node: startNode(t), tg: newTarget(t, "postgres", source)}, trail: t.TempDir(),
+		source: source, node: startNode(t), tg: newTarget(t, "postgres", source), trail: t.TempDir(),
 	}
 	r.write(strings.Split(ordersTable, ";")...)
 	hook, hookURL := httpInbox(t)

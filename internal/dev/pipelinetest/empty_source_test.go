@@ -91,7 +91,7 @@ var emptiedTables = []string{"plain", "kept", "orders", "users"}
 const rowsBeforeLoss = 120
 
 func startEmptySource(t *testing.T, source string, kinds []string, joins bool) emptySourceRun {
-	r := emptySourceRun{tableRun: tableRun{node: startNode(t)}}
+	r := emptySourceRun{node: startNode(t)}
 	if source == "mongodb" {
 		r.from = losingMongo(r.node)
 	} else {

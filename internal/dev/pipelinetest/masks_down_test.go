@@ -113,7 +113,7 @@ func TestMaskWhileTargetsAreDown(t *testing.T) {
 	t.Parallel()
 	for _, kinds := range []string{"postgres+mariadb+http+redis", "clickhouse+mongodb+s3", "opensearch+kafka+rabbitmq"} {
 		t.Run(kinds, func(t *testing.T) {
-			r := &outageRun{tableRun: tableRun{source: postgresDatabase(t, "REPLICATION"), node: startNode(t)}}
+			r := &outageRun{source: postgresDatabase(t, "REPLICATION"), node: startNode(t)}
 			r.write(peopleTable)
 			for kind := range strings.SplitSeq(kinds, "+") {
 				r.add(kind)

@@ -58,7 +58,7 @@ func TestRestoredSources(t *testing.T) {
 }
 
 func runRestore(t *testing.T, kind, step string, incident restoreIncident) {
-	r := undoRun{tableRun: tableRun{node: startNode(t)}, keys: "steps: [" + step + "]"}
+	r := undoRun{node: startNode(t), keys: "steps: [" + step + "]"}
 	if kind == "postgres" {
 		r.source = postgresDatabaseOn(t, testkit.PostgresInstance(t), "REPLICATION")
 	} else {
@@ -99,7 +99,7 @@ func TestRestoredMongoDB(t *testing.T) {
 }
 
 func runMongoRestore(t *testing.T, step string, moves bool) {
-	r, server := undoRun{tableRun: tableRun{node: startNode(t)}}, testkit.MongoInstance(t)
+	r, server := undoRun{node: startNode(t)}, testkit.MongoInstance(t)
 	r.deployPaid("paid")
 	d := documents{node: r.node, db: server.Database(t)}
 	orders := d.db.Collection("orders")

@@ -21,7 +21,7 @@ type undoRun struct {
 var tableTargets = []string{"postgres", "mysql", "clickhouse", "mongodb", "opensearch", "iceberg"}
 
 func startUndo(t *testing.T, source string, kinds ...string) undoRun {
-	r := undoRun{tableRun: tableRun{node: startNode(t), source: sourceServer(t, source)(t)}}
+	r := undoRun{node: startNode(t), source: sourceServer(t, source)(t)}
 	r.begin(kinds)
 	return r
 }
@@ -332,7 +332,7 @@ func TestResetBinlog(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	server := testkit.Instance(t, "mariadb")
-	r := undoRun{tableRun: tableRun{node: startNode(t), source: mysqlSource(t, "mariadb", server)}}
+	r := undoRun{node: startNode(t), source: mysqlSource(t, "mariadb", server)}
 	r.begin(tableTargets[:1])
 	r.resetLog()
 }

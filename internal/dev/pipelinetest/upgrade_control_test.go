@@ -49,7 +49,7 @@ type controlUpgrade struct {
 }
 
 func newControlUpgrade(t *testing.T, dir string) controlUpgrade {
-	u := &upgrade{node: node{t: t}, dir: dir}
+	u := &upgrade{t: t, dir: dir}
 	u.startMariaDB()
 	u.source = u.createDatabase("mariadb", "shop", "reader")
 	return controlUpgrade{u, u.createDatabase("mariadb", "copies", "loader")}

@@ -43,7 +43,7 @@ const (
 )
 
 func newUpgrade(t *testing.T, dir, sourceKind string) *upgrade {
-	u := &upgrade{node: node{t: t}, dir: dir}
+	u := &upgrade{t: t, dir: dir}
 	u.startServers()
 	u.source = u.createDatabase(sourceKind, "shop", "reader")
 	sqlTarget := func(kind string) target {

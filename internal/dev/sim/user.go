@@ -8,7 +8,6 @@ import (
 
 	"github.com/millrace/millrace/coordinator"
 	"github.com/millrace/millrace/coordinator/herder"
-	"github.com/millrace/millrace/internal/kafka"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
@@ -47,7 +46,7 @@ func (r *run) operate(ctx context.Context) {
 // herder manages connectors through a coordinator. It looks at their offsets, and must do that in the simulated
 // network.
 func (u user) herder(l *coordinator.Coordinator) *herder.Herder {
-	return herder.New(l, herder.Kafka{Config: kafka.Config{Dial: u.r.net.host("user").dialKafka}})
+	return herder.New(l, herder.Kafka{Dial: u.r.net.host("user").dialKafka})
 }
 
 // meddle does one thing. Its error is of no interest: what was done or not shows in the state.

@@ -20,7 +20,7 @@ type trial struct {
 }
 
 func newTrial(t *testing.T) *trial {
-	r := &trial{t: t, runner: runner{root: t.TempDir(), passes: passes{dir: t.TempDir()}, out: io.Discard}}
+	r := &trial{t: t, root: t.TempDir(), passes: passes{dir: t.TempDir()}, out: io.Discard}
 	r.build = func(context.Context, tree) error { return nil }
 	if _, err := output(t.Context(), r.root, "git", "init"); err != nil {
 		t.Skip("SKIP: needs git")

@@ -132,7 +132,7 @@ func (l *EffectLog) of(schema, table string) *loggedEffect {
 	id := EffectID{l.function, schema, table}
 	e := l.tables[id]
 	if e == nil {
-		e = &loggedEffect{EffectNote: EffectNote{EffectID: id}, isSaved: true}
+		e = &loggedEffect{EffectID: id, isSaved: true}
 		if len(l.tables) < returnedTablesMax {
 			l.tables[id] = e
 		}

@@ -19,10 +19,8 @@ func message(header []byte) *kafka.Fetched {
 func TestStoredEvent(t *testing.T) {
 	got, err := Decode(message([]byte(stored)))
 	want := &Event{
-		TableEvent: connectors.TableEvent{
-			Kind: connectors.TableReloadEnded, Reload: "r", Cause: "was truncated", Name: "shop.t", Connector: "c",
-			Origin: "p.shop.t", Partitions: 3,
-		},
+		Kind: connectors.TableReloadEnded, Reload: "r", Cause: "was truncated", Name: "shop.t", Connector: "c",
+		Origin: "p.shop.t", Partitions: 3,
 		Sample: &Sample{Value: []byte("{}"), Headers: []SampleHeader{{"h", []byte("x")}}},
 	}
 	if err != nil || !reflect.DeepEqual(got, want) {

@@ -3,7 +3,6 @@ package tableevent
 import (
 	"slices"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -25,7 +24,7 @@ type Omission struct {
 
 // Message returns the omission as a message of a stream. Its label has no table.
 func (o Omission) Message(stream string) kafka.Message {
-	e := Event{TableEvent: connectors.TableEvent{Kind: omittedKind, Cause: o.Cause}}
+	e := Event{Kind: omittedKind, Cause: o.Cause}
 	headers, _ := e.Encode() // it has only text
 	return kafka.Message{Topic: stream, Headers: append(headers,
 		kafka.Header{Key: omittedHeader, Value: []byte(o.Table)},
@@ -35,7 +34,7 @@ func (o Omission) Message(stream string) kafka.Message {
 
 // Blank returns the headers of a message that only fills an offset. All readers ignore it.
 func Blank() []kafka.Header {
-	e := Event{TableEvent: connectors.TableEvent{Kind: omittedKind}}
+	e := Event{Kind: omittedKind}
 	headers, _ := e.Encode() // it has only text
 	return append(headers, Label{}.Header())
 }

@@ -157,7 +157,7 @@ func (c *catalog) fit(ch *change, r *record.Record) (*table, error) {
 		if err := cmp.Or(checkName(ch.schema), checkName(ch.name)); err != nil {
 			return nil, err
 		}
-		old = &table{layout: layout{Schema: ch.schema, Name: ch.name, Events: !ch.isPlain()}}
+		old = &table{Schema: ch.schema, Name: ch.name, Events: !ch.isPlain()}
 	}
 	l := old.layout
 	l.Key, l.OwnKey = c.keyOf(&l, ch, r), l.OwnKey || len(ch.key) > 0

@@ -272,7 +272,7 @@ func (d *differ) addRow(b *connectors.Batch, table *table, e *record.ChangeEvent
 }
 
 func (d *differ) askLimitedReload() {
-	d.t.askReload(waitingReload{ReloadRequest: connectors.ReloadRequest{Removal: connectors.RemoveFew}})
+	d.t.askReload(waitingReload{Removal: connectors.RemoveFew})
 }
 
 func (d *differ) noteUnjudged() {

@@ -132,7 +132,7 @@ func (t *task) restoreTables(layouts []layout) error {
 }
 
 func (t *task) askReloadOf(table string) {
-	t.askReload(waitingReload{ReloadRequest: connectors.ReloadRequest{Tables: "(?-i:" + regexp.QuoteMeta(table) + ")"}})
+	t.askReload(waitingReload{Tables: "(?-i:" + regexp.QuoteMeta(table) + ")"})
 }
 
 // askReload lets a reload wait, if the source can serve it and no equal one waits already.

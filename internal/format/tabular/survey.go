@@ -26,10 +26,10 @@ const (
 
 // prepareAlone is prepare for a task that is never opened.
 func (t *task) prepareAlone(given map[string]string) error {
-	return t.prepare(connectors.SourceContext{TaskContext: connectors.TaskContext{
+	return t.prepare(connectors.SourceContext{
 		Connector: given[config.Name], Tasks: 1, Epoch: 1, Config: given, Logger: slog.New(slog.DiscardHandler),
 		Moved: func() {},
-	}})
+	})
 }
 
 // sample converts the result of firstRecords.

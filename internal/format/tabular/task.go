@@ -347,7 +347,7 @@ func (t *task) takeSignals() (token int64, signalled, held bool) {
 	t.signals.Lock()
 	defer t.signals.Unlock()
 	for _, tables := range t.asked {
-		t.askReload(waitingReload{ReloadRequest: connectors.ReloadRequest{Tables: tables}, Confirmed: true})
+		t.askReload(waitingReload{Tables: tables, Confirmed: true})
 	}
 	t.serveOrders(t.orders)
 	t.orders = nil

@@ -59,7 +59,7 @@ func (s *story) withBook(use func(*Book)) {
 func sighting(text string) Sighting {
 	words := strings.Fields(text)
 	name, former, _ := strings.Cut(strings.TrimPrefix(words[0], "+"), "<")
-	seen := Sighting{Table: Table{Name: "s." + name}, Appeared: words[0][0] == '+', Shape: Shape{}}
+	seen := Sighting{Name: "s." + name, Appeared: words[0][0] == '+', Shape: Shape{}}
 	if former != "" {
 		seen.Former.Name = "s." + former
 	}

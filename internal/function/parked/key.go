@@ -70,7 +70,7 @@ func QueuesOfSink(notes map[string]json.RawMessage, topics []string) (all []*Que
 		var k Key
 		if strings.HasPrefix(name, KeyNote) && json.Unmarshal(value, &k) == nil && slices.Contains(topics, k.Topic) {
 			all = append(all, &Queue{
-				QueueID: QueueID{Table: k.Table, Key: k.Hash}, Row: k.Row, Cause: k.Cause, SinceMS: k.SinceMS,
+				Table: k.Table, Key: k.Hash, Row: k.Row, Cause: k.Cause, SinceMS: k.SinceMS,
 				Waiting: int64(len(k.Changes)),
 			})
 		}

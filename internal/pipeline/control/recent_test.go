@@ -16,7 +16,7 @@ func keysDiffer(extra int64) act {
 			o.Order, o.Repaired = s.Order.ID, s.Found.Counts
 		}
 		if extra > 0 {
-			o.Verdict, o.Found = Different, Difference{Counts: Counts{Extra: extra}, ByKeys: true, Truncated: true}
+			o.Verdict, o.Found = Different, Difference{Extra: extra, ByKeys: true, Truncated: true}
 			o.Found.CopyRows = 1000 - s.Recent.Repairs.Extra
 		}
 		s.facts.Outcome = &o

@@ -222,7 +222,7 @@ func (s *sim) takeResult(r simResult) {
 	}
 	s.commit(l.Apply(Input{Outcome: &o}, s.now, r.id))
 	if next := l.Copy(r.id); isAwaited && next.Order.Action == Repair {
-		l.jobs = append(l.jobs, &simJob{Task: Task{ID: r.id, Copy: next}, keys: r.keys, counts: o.Found.Counts})
+		l.jobs = append(l.jobs, &simJob{ID: r.id, Copy: next, keys: r.keys, counts: o.Found.Counts})
 	}
 }
 

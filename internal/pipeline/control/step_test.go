@@ -251,9 +251,9 @@ func TestStep(t *testing.T) {
 
 func TestWorstTableOfACopyCounts(t *testing.T) {
 	t.Parallel()
-	harmless := Difference{Counts: Counts{Extra: 500, Changed: 500}, CopyRows: 1e6}
-	overwritten := Difference{Counts: Counts{Changed: 20}, CopyRows: 20}
-	emptied := Difference{Counts: Counts{Extra: 2}, CopyRows: 2}
+	harmless := Difference{Extra: 500, Changed: 500, CopyRows: 1e6}
+	overwritten := Difference{Changed: 20, CopyRows: 20}
+	emptied := Difference{Extra: 2, CopyRows: 2}
 	if !overwritten.IsWorseThan(harmless) || !emptied.IsWorseThan(overwritten) || harmless.IsWorseThan(emptied) {
 		t.Error("the shares of the tables do not decide")
 	}

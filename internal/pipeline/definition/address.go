@@ -113,7 +113,7 @@ func addressFor(name string, kind connectors.Kind) (*Location, error) {
 			continue
 		}
 		if scheme, ok := e.Scheme(name); ok {
-			return &Location{Address: connectors.Address{Scheme: scheme, Params: Settings{}}, Endpoint: e}, nil
+			return &Location{Scheme: scheme, Params: Settings{}, Endpoint: e}, nil
 		}
 		for _, scheme := range e.Schemes {
 			known = append(known, scheme.Name)

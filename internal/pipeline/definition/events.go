@@ -44,7 +44,7 @@ func (d *Definition) parseTarget(path string, t *Target) (err error) {
 	}
 	noKeys := func(connectors.TargetRequest) map[string]string { return Settings{} }
 	t.Location = &Location{
-		Address: connectors.Address{Scheme: connectors.Scheme{Name: t.Class}, Params: Settings{}},
+		Scheme: connectors.Scheme{Name: t.Class}, Params: Settings{},
 		Endpoint: &connectors.Endpoint{
 			Class: t.Class, OptionalHost: true, Target: &connectors.TargetEndpoint{Events: true, Config: noKeys},
 		},

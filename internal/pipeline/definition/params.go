@@ -75,9 +75,9 @@ func (a *Location) applyParams(given Settings) (config Settings, err error) {
 			config[p.Key] = a.Params[name]
 		}
 		if p.Ignored != "" {
-			a.Remarks = append(a.Remarks, Remark{Finding: connectors.Finding{
+			a.Remarks = append(a.Remarks, Remark{
 				Code: connectors.CodeNoEffect, Message: fmt.Sprintf("The parameter %s has no effect: %s.", name, p.Ignored),
-			}})
+			})
 		}
 		if !p.Keep {
 			delete(a.Params, name)
@@ -102,9 +102,9 @@ func (a *Location) unknownParam(name string) (connectors.Param, error) {
 	}
 	near := configdef.Nearest(name, append(effective, "user", "password"))
 	insecure, others := SecurityParam.MatchString(name+" "+near), a.Endpoint.OtherParams
-	r := Remark{Finding: connectors.Finding{
+	r := Remark{
 		Code: connectors.CodeNoEffect, Message: fmt.Sprintf("The parameter %s is unknown, and has no effect.", name),
-	}}
+	}
 	if s := a.Endpoint.Source; s != nil && s.Records && tableParams[name] != "" {
 		r.Fix = fmt.Sprintf("Did you mean %s?", tableParams[name])
 	} else if near != "" {

@@ -16,7 +16,7 @@ import (
 
 func parkedIn(p *stored.Pipeline, row string, parts ...string) (all ParkedGroups) {
 	for _, part := range parts {
-		all.Add(p.End(part), &parked.Queue{QueueID: parked.QueueID{Table: "public.a"}, Row: row})
+		all.Add(p.End(part), &parked.Queue{Table: "public.a", Row: row})
 	}
 	return all
 }
@@ -59,7 +59,7 @@ func TestSkipRefusesAmbiguousKey(t *testing.T) {
 	source.Config = map[string]string{config.ParkSecret: "s"}
 	var all ParkedGroups
 	for _, hash := range []string{"1", "2"} {
-		all.Add(source, &parked.Queue{QueueID: parked.QueueID{Table: "public.a", Key: hash}, Row: label})
+		all.Add(source, &parked.Queue{Table: "public.a", Key: hash, Row: label})
 	}
 	for in, isRefused := range map[api.ParkedAction]bool{
 		{Action: "skip", Key: label}: true, {Action: "retry", Key: label}: false, {Action: "skip"}: false,

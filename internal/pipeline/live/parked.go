@@ -59,7 +59,7 @@ func (s *Pipelines) queuesOfSink(ctx context.Context, m stored.Member) (queues [
 		if p.Table == "" || !contracts.WaitsForStep(p.Code) && p.Code != connectors.CodeRowRejected {
 			continue
 		}
-		q := &parked.Queue{QueueID: parked.QueueID{Table: p.Table}, Cause: p.Message, Code: p.Code}
+		q := &parked.Queue{Table: p.Table, Cause: p.Message, Code: p.Code}
 		q.Row, q.SinceMS = parked.HeldRow(notes, topics, p.Table)
 		if p.Code == connectors.CodeRowRejected {
 			q.Step = aliasDelivery

@@ -87,7 +87,7 @@ func planReplay(ctx context.Context, c stored.Cluster, p *stored.Pipeline, sink 
 	t := d.Target(sink.Part)
 	planner := newReplayPlanner(c, p, t, since, in.AcrossEdits)
 	r := &stored.Replay{
-		Replay: api.Replay{Target: sink.Part, From: stored.Offsets{}}, Sink: sink.Name, Until: stored.Offsets{},
+		Target: sink.Part, From: stored.Offsets{}, Sink: sink.Name, Until: stored.Offsets{},
 		Start: stored.Offsets{},
 	}
 	if err := planner.place(ctx, c, p.Senders(sink), r); err != nil {

@@ -32,7 +32,7 @@ type HostedFunction struct {
 // HostedBy returns the function of a member, without its scale.
 func HostedBy(p *stored.Pipeline, m stored.Member) (f HostedFunction, ok bool) {
 	keys, alias := workload.FunctionKeys(m.Config)
-	f = HostedFunction{Settings: workload.Settings{Own: keys}, Host: m, Label: m.Part}
+	f = HostedFunction{Own: keys, Host: m, Label: m.Part}
 	if keys != nil && keys[transform.Destination] == "" {
 		f.Label = p.StepLabel(m, alias)
 	}

@@ -76,7 +76,7 @@ func TestJudgeChange(t *testing.T) {
 
 func TestChangeLostBetweenStages(t *testing.T) {
 	target := Target{Stages: []Stage{{Passed: 11}, {Passed: 99}}}
-	if v := JudgeChange(target, []Sighting{{Place: Place{Offset: 10}}}); v.State != api.VerdictUnknown {
+	if v := JudgeChange(target, []Sighting{{Offset: 10}}); v.State != api.VerdictUnknown {
 		t.Errorf("got %+v", v)
 	}
 }
@@ -87,7 +87,7 @@ func TestJudgeRow(t *testing.T) {
 	waiting := api.Verdict{State: api.VerdictWaiting}
 	foreign := api.Verdict{State: api.VerdictFiltered, Cause: api.CauseOtherReload}
 	present, events := Source{Presence: api.RowPresent, Search: all}, Target{Origins: []string{"log"}}
-	failed := []Wait{{Failure: Failure{Cause: "bad", Row: "id=1", IsStep: true}, IsTable: true}}
+	failed := []Wait{{Cause: "bad", Row: "id=1", IsStep: true, IsTable: true}}
 	for name, c := range map[string]struct {
 		source  Source
 		target  Target
@@ -194,7 +194,7 @@ func TestChangeInTransaction(t *testing.T) {
 		"has passed it":      {Stage{Transactions: elsewhere, Deliveries: listed}, "8", Passes, "delivered/"},
 		"left out of a call": {Stage{Deliveries: listed}, "8", Drops, "filtered/step"},
 	} {
-		seen := Sighting{Place: Place{Offset: 10}, TimeMS: 100, Transaction: c.transaction, Steps: Passage{Result: c.steps}}
+		seen := Sighting{Offset: 10, TimeMS: 100, Transaction: c.transaction, Steps: Passage{Result: c.steps}}
 		if v := JudgeChange(Target{Stages: []Stage{c.stage}}, []Sighting{seen}); describe(v) != c.want {
 			t.Errorf("%s: got %+v, want %s", name, v, c.want)
 		}

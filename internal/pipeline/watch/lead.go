@@ -73,7 +73,7 @@ func (s *Leader) addComparedCopies(name string, copies map[control.ID]control.Co
 		copies[id] = control.Copy{Phase: control.Streaming, Compared: time.UnixMilli(proof.AsOfUnixMS)}
 		if proof.Result == api.ProofDifferent {
 			found := control.Difference{Summary: proof.Reason}
-			copies[id] = control.Copy{Phase: control.Differing, Recovery: control.Recovery{Cause: control.Differs, Found: found}}
+			copies[id] = control.Copy{Phase: control.Differing, Cause: control.Differs, Found: found}
 		}
 	}
 }

@@ -64,7 +64,7 @@ func (c *Cluster) connectorEnd(ctx context.Context, name string, kind connectors
 			"database's URL instead, or make the references of the config available here",
 			name, strings.TrimSuffix(strings.Replace(problems[0].Message, " on this node", "", 1), "."))
 	}
-	e := &end{Connector: Connector{Name: name, Config: info.Config}, v: v}
+	e := &end{Name: name, Config: info.Config, v: v}
 	if e.End, err = pairing.OfConnector(p, resolved, name); err != nil {
 		return nil, fault.New(fault.Invalid, "connector %s: %v", name, err)
 	}

@@ -10,9 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/function/keyed"
 )
@@ -31,7 +29,7 @@ func sumTable(s *step, into string) *table {
 	}
 	topic := from.Topic[:strings.LastIndexByte(from.Topic, '.')+1] + into
 	return &table{
-		SurveyedTable: connectors.SurveyedTable{Table: t, Topic: topic, Rows: from.Rows}, name: nameOf(t), sum: s,
+		Table: t, Topic: topic, Rows: from.Rows, name: nameOf(t), sum: s,
 	}
 }
 
@@ -110,7 +108,7 @@ func (p *pass) sum(t *table, out emit, feed func(add emit) error) error {
 	}
 	results := batcher{out: out}
 	if err := scan(store, "", func(g group) error {
-		it := item{NodeMessage: api.NodeMessage{Topic: t.Topic, Offset: -1, Headers: loadHeaders}, basis: g.Basis}
+		it := item{Topic: t.Topic, Offset: -1, Headers: loadHeaders, basis: g.Basis}
 		it, err := p.withRow(s, it, &shape, g.row(s))
 		if err != nil {
 			return err

@@ -186,7 +186,7 @@ func (s *session) obstacle(p *pair) (cause, error) {
 }
 
 func (s *session) newAttempt(p *pair) attempt {
-	a := attempt{result: result{pair: p}}
+	a := attempt{pair: p}
 	a.Source, a.Sink, a.Table, a.AsOfUnixMS = p.id.source, p.id.sink, p.id.table, s.cluster.now().UnixMilli()
 	a.Node = s.cluster.Node
 	return a
@@ -246,7 +246,7 @@ func (s *session) compareCopy(ctx context.Context, a *attempt, copied *pairing.P
 	a.kept = control.Kept{Keys: r.KeptByKey() > 0, Extra: keptExtra > 0, Changed: keptChanged > 0}
 	a.KeptRows = r.KeptExtra + r.KeptChanged + r.KeptMissing
 	a.found = control.Difference{
-		Counts:   control.Counts{Missing: r.Missing, Extra: r.Extra, Changed: r.Changed},
+		Missing: r.Missing, Extra: r.Extra, Changed: r.Changed,
 		CopyRows: r.CopyRows(), SourceRows: r.Rows,
 		Truncated: len(r.Differences) >= cmp.Or(s.differencesMax, firstDifferences),
 	}

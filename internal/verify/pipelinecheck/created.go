@@ -23,7 +23,7 @@ func (s *session) compareCreated(ctx context.Context, a *attempt) {
 		if s.omits(name) {
 			continue
 		}
-		b := attempt{result: result{pair: p}}
+		b := attempt{pair: p}
 		if found, err := pairing.Pairs(ctx, p.From, p.To, []connectors.SurveyedTable{t}); err != nil {
 			b.unknown(s.explain(err))
 		} else {

@@ -172,8 +172,10 @@ func checkMigrations(ctx context.Context, pairs []*pair) (bool, []api.PipelinePr
 	}
 	back := contract.Copies{Source: pairs[0].To.DB, Target: pairs[0].From.DB}
 	for _, p := range pairs {
-		t := contract.CopiedTable{Schema: p.Source.Schema, Name: p.Source.Table}
-		t.Table = &record.Table{Database: p.Copy.Schema, Name: p.Copy.Table}
+		t := contract.CopiedTable{
+			Schema: p.Source.Schema, Name: p.Source.Table,
+			Table: &record.Table{Database: p.Copy.Schema, Name: p.Copy.Table},
+		}
 		back.Tables = append(back.Tables, t)
 	}
 	follows, missing, err := sink.CheckMigrations(ctx, back)

@@ -140,7 +140,7 @@ func (s *session) listPreviewed(ctx context.Context, in api.PreviewRequest) (lis
 			for _, t := range route.Tables() {
 				name := nameOf(t)
 				if s.pipeline.Gets(to, name) && (in.Table == "" || in.Table == name || in.Table == t.Table.Name) {
-					next := &previewed{PreviewedTable: api.PreviewedTable{Source: from.Part, Table: name}, route: route}
+					next := &previewed{Source: from.Part, Table: name, route: route}
 					next.until, next.reached = route.Until(name, in.Until)
 					next.labels = route.Labels(name, next.until)
 					next.Columns = recordColumns(from, tables, name)

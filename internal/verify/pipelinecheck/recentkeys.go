@@ -120,7 +120,7 @@ func (r *recentReader) read(ctx context.Context, pairs []*pair, counted func(tab
 	for _, p := range pairs {
 		t := r.tables[p.id.table]
 		if t == nil {
-			t = &recentKeys{changes: changes{pair: p, since: preparation{Offset: r.end}, keys: map[string]bool{}}}
+			t = &recentKeys{pair: p, since: preparation{Offset: r.end}, keys: map[string]bool{}}
 			r.tables[p.id.table] = t
 		}
 		t.since.Offset, t.counted = min(t.since.Offset, r.position.start(p.id)), max(t.counted, counted(p.id))

@@ -17,11 +17,11 @@ func TestRepeatedKeyCheckRestoresTheSweep(t *testing.T) {
 			t.Errorf("got %+v, want the result as of %d", got, asOf)
 		}
 	}
-	s.record("p", result{TableProof: api.TableProof{Result: api.ProofEqual, AsOfUnixMS: 1}})
+	s.record("p", result{Result: api.ProofEqual, AsOfUnixMS: 1})
 	s.update("p", id, differs)
 	s.update("p", id, differs)
 	expect(1)
 	s.update("p", id, differs)
-	s.record("p", result{TableProof: api.TableProof{Result: api.ProofDifferent, AsOfUnixMS: 3}})
+	s.record("p", result{Result: api.ProofDifferent, AsOfUnixMS: 3})
 	expect(3)
 }

@@ -33,10 +33,11 @@ type reader struct {
 // readProgress reads the facts of a target. A sink stores a hold before its offset, so the offset is
 // read first.
 func (r *row) readProgress(ctx context.Context, route stored.TargetRoute) (*reader, error) {
-	rd := &reader{row: r, route: route, Target: trace.Target{
+	rd := &reader{
+		row: r, route: route,
 		Name: route.Target, Origins: route.Origins, EditedMS: route.EditedMS,
 		Excludes: !r.Pipeline.Gets(r.Pipeline.End(route.Target), r.Table),
-	}}
+	}
 	if rd.Excludes {
 		return rd, nil
 	}
@@ -130,15 +131,15 @@ func (rd *reader) readNotes(s *trace.Stage, hop stored.Hop, topic string, notes 
 	s.Transactions = r.failedTransactions(hop, notes)
 	if h := rd.note.OpenHold(); h != nil {
 		s.Hold = &trace.Hold{
-			Failure: trace.Failure{Cause: h.Cause, Row: h.Row, IsStep: contracts.WaitsForStep(h.Code), IsBusy: h.Busy},
-			Next:    h.Next, Failed: h.Failed, Settled: map[trace.Place]bool{},
+			Cause: h.Cause, Row: h.Row, IsStep: contracts.WaitsForStep(h.Code), IsBusy: h.Busy,
+			Next: h.Next, Failed: h.Failed, Settled: map[trace.Place]bool{},
 		}
 		for _, p := range h.SettledRows() {
 			s.Hold.Settled[trace.Place{Offset: p.Offset, Row: int(p.Row)}] = true
 		}
 	}
 	for _, k := range parked.KeysOfSink(notes, topic, r.Table) {
-		w := trace.Wait{Failure: trace.Failure{Cause: k.Cause, Row: k.Row, IsBusy: k.Busy}}
+		w := trace.Wait{Cause: k.Cause, Row: k.Row, IsBusy: k.Busy}
 		for _, c := range k.Changes {
 			w.Changes = append(w.Changes, trace.Place{Offset: c.Offset, Row: int(c.Row)})
 		}
@@ -179,7 +180,7 @@ func (r *row) readQueues(ctx context.Context, hop stored.Hop, withChanges bool) 
 		if !hasTable {
 			continue
 		}
-		w := trace.Wait{IsTable: q.Key == "", Failure: trace.Failure{IsStep: true, IsBusy: q.Busy}}
+		w := trace.Wait{IsTable: q.Key == "", IsStep: true, IsBusy: q.Busy}
 		if cmp.Or(q.FailedTable, q.Table) == r.Table {
 			w.Row = q.Row
 			if hop.Role == api.RoleSource && r.hasFailedIn(q, hop.Config[config.ParkSecret]) {

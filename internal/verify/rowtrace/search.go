@@ -225,9 +225,7 @@ func (m *matcher) hasKey(c *change.Change) bool {
 func describe(msg *kafka.Fetched, c *change.Change) found {
 	transaction, _ := c.Transaction()
 	f := found{
-		TracedChange: api.TracedChange{
-			AtUnixMS: msg.TimestampMS, Op: c.Op, Origin: c.Origin(), Topic: msg.Topic, Offset: msg.Offset,
-		},
+		AtUnixMS: msg.TimestampMS, Op: c.Op, Origin: c.Origin(), Topic: msg.Topic, Offset: msg.Offset,
 		index: c.Index, key: c.Row.KeyLabel(c.Key), cause: fmt.Sprint(c.Origin(), " ", transaction, " ", msg.TimestampMS),
 	}
 	if columns, isKnown := c.Changed(); isKnown && c.Op == change.Update {

@@ -319,7 +319,7 @@ func (g *engine) followEvent(ctx context.Context, m *kafka.Fetched, inputs []*in
 			err = g.followTable(ctx, m, in, e)
 		case e.Definition != nil && e.Definition.ID != "" && in.shape.ID == stateKey(e.Connector, e.Definition.ID):
 			g.setProblem(in, "was renamed to "+e.Name)
-			reloader{g}.noteEvent(in, &tableevent.Event{TableEvent: connectors.TableEvent{Kind: connectors.TableDropped}})
+			reloader{g}.noteEvent(in, &tableevent.Event{Kind: connectors.TableDropped})
 		case e.Kind == connectors.StreamSynced && in.shape.Label.Topic == "":
 			g.deps.SetFindings("join "+in.name, connectors.Finding{
 				Code:    connectors.CodeNoMatch,

@@ -100,8 +100,8 @@ func (r *roster) open(task int, o *order) *ticket {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	t := &ticket{
-		ticketPost: ticketPost{ID: rand.Text(), Task: task, Session: r.helpers[task].session, Order: o},
-		result:     make(chan readPost, 1), closed: make(chan struct{}),
+		ID: rand.Text(), Task: task, Session: r.helpers[task].session, Order: o,
+		result: make(chan readPost, 1), closed: make(chan struct{}),
 	}
 	if r.live[t.ID], r.due = t, true; t.Session == "" {
 		r.close(t, false)

@@ -147,7 +147,7 @@ func (w *world) attempt(ctx context.Context, task int) error {
 	w.with(func() { w.epochs[task]++; epoch, w.kills[task] = w.epochs[task], kill })
 	var t cdc.Task
 	defer t.Close()
-	tc := connectors.SourceContext{Peers: w, TaskContext: connectors.TaskContext{Task: task, Tasks: worldTasks}}
+	tc := connectors.SourceContext{Peers: w, Task: task, Tasks: worldTasks}
 	start := w.lead
 	if task > 0 {
 		start = (&Helper[name, place, name]{
@@ -276,7 +276,7 @@ type worldConn struct {
 func (w *world) dial(context.Context) (Conn[name, place, name], error) { return worldConn{w: w}, nil }
 
 func (c worldConn) Table(_ context.Context, id name, _ bool) (*Table[name], error) {
-	return &Table[name]{Of: id, Key: 1, Description: Description{Shape: worldShape}}, nil
+	return &Table[name]{Of: id, Key: 1, Shape: worldShape}, nil
 }
 
 func (c worldConn) within(s Span) (rows []message) {

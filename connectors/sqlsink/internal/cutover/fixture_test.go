@@ -46,9 +46,11 @@ func onMariaDB(t *testing.T, source, target string) fixture {
 
 func newFixture(t *testing.T, dbs Databases, schema string) fixture {
 	t.Helper()
-	table := CopiedTable{Name: "t"}
-	table.Table = &record.Table{Database: schema, Name: "t"}
-	table.Definition = &connectors.TableDefinition{}
+	table := CopiedTable{
+		Name:       "t",
+		Table:      &record.Table{Database: schema, Name: "t"},
+		Definition: &connectors.TableDefinition{},
+	}
 	sameName := func(_ bool, name string) string { return name }
 	r := newRun(Cutover{Databases: dbs, Tables: tableList{table}, ColumnName: sameName, Application: true})
 	t.Cleanup(r.session.close)

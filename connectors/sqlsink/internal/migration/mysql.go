@@ -65,7 +65,7 @@ func (r MySQLReader) place(table string) Name { return r.Places.of(Name{r.Databa
 func (r MySQLReader) readObject(ctx context.Context, word, name, table string) ([]*Part, error) {
 	at := r.place(name)
 	if word == "TABLE" && !r.Reads(at.String()) {
-		return []*Part{{Key: Key{Kind: kindTable, Table: at.String()}, Schema: at.Schema}}, nil
+		return []*Part{{Kind: kindTable, Table: at.String(), Schema: at.Schema}}, nil
 	}
 	rows, err := r.Query(ctx, "SHOW CREATE "+word+" "+mysqlQuote(name))
 	if err != nil && (word == "TABLE" || !r.IsDenied(err)) {
@@ -93,7 +93,7 @@ const ProgramPrefix = "CREATE THE SOURCE'S "
 // program returns an object outside the tables. row is the result of SHOW CREATE after the name.
 func (r MySQLReader) program(word, name, table string, row []string) *Part {
 	kinds := map[string]Kind{"VIEW": kindView, "SEQUENCE": kindSequence, "TRIGGER": kindTrigger, "EVENT": kindTrigger}
-	p := &Part{Key: Key{Kind: cmp.Or(kinds[word], kindRoutine), Name: name}, Schema: r.place("").Schema}
+	p := &Part{Kind: cmp.Or(kinds[word], kindRoutine), Name: name, Schema: r.place("").Schema}
 	if table != "" {
 		p.Table = r.place(table).String()
 	} else {

@@ -78,7 +78,7 @@ func ReadPostgres(ctx context.Context, query Query, places Places) (parts []*Par
 		}
 		at := places.of(Name{v[1], v[2]})
 		p := &Part{
-			Key: Key{Kind: Kind(v[0]), Name: places.Relocate(v[3])}, Schema: at.Schema, definition: f["definition"],
+			Kind: Kind(v[0]), Name: places.Relocate(v[3]), Schema: at.Schema, definition: f["definition"],
 			create: f["create"], alter: f["alter"], drop: f["drop"], rename: f["rename"], identifier: f["identifier"],
 			object: f["object"], access: f["access"], catalogID: f["id"],
 		}

@@ -42,7 +42,7 @@ func TestReturnDropsOnlyTablesThatTheSourceHasDropped(t *testing.T) {
 		"not selected":              {without, without, []string{"db.other"}, nil},
 	} {
 		base := NewBaseline(c.sourceWas, with)
-		r := &Runner{Merge: Merge{Base: base, Source: c.source, Target: with, Dropped: c.dropped}}
+		r := &Runner{Base: base, Source: c.source, Target: with, Dropped: c.dropped}
 		if got := planned(r, false); !slices.Equal(got, c.want) {
 			t.Errorf("%s: the return runs %q, want %q", name, got, c.want)
 		}
@@ -83,9 +83,9 @@ func TestSwappedTablesKeepTheirOwnObjects(t *testing.T) {
 	base := NewBaseline(tables{"a": "", "b": index}.schema(), tables{"a": index, "b": index}.schema())
 	base.Follow([]Copy{{ID: "1", Table: "db.a"}, {ID: "2", Table: "db.b"}})
 	base.Follow([]Copy{{ID: "1", Table: "db.b", Altered: true}, {ID: "2", Table: "db.a", Altered: true}})
-	r := &Runner{Merge: Merge{
+	r := &Runner{
 		Base: base, Source: tables{"a": "", "b": ""}.schema(), Target: tables{"a": index, "b": index}.schema(),
-	}}
+	}
 	if got, want := planned(r, false), []string{"ALTER TABLE `a` DROP INDEX `k`"}; !slices.Equal(got, want) {
 		t.Errorf("the return runs %q, want %q", got, want)
 	}
@@ -94,7 +94,7 @@ func TestSwappedTablesKeepTheirOwnObjects(t *testing.T) {
 // objectOf returns a part outside the tables whose statements name its kind.
 func objectOf(kind Kind, name string) *Part {
 	word := string(kind)
-	return &Part{Key: Key{Kind: kind, Name: name}, definition: name, create: "+" + word, drop: "-" + word}
+	return &Part{Kind: kind, Name: name, definition: name, create: "+" + word, drop: "-" + word}
 }
 
 func TestOrderOfAReturnAndItsPreparation(t *testing.T) {
@@ -114,10 +114,11 @@ func TestOrderOfAReturnAndItsPreparation(t *testing.T) {
 		{true, true, false, first + "+view -sequence -routine"},
 		{true, true, true, strings.TrimPrefix(first, "-trigger ") + "+view -sequence"},
 	} {
-		r := &Runner{ChecksForeignKeys: c.checksForeignKeys, Merge: Merge{
-			Base: NewBaseline(target, target), Source: tables{}.schema(after...), Target: target,
+		r := &Runner{
+			ChecksForeignKeys: c.checksForeignKeys,
+			Base:              NewBaseline(target, target), Source: tables{}.schema(after...), Target: target,
 			KeepsPrograms: c.keepsPrograms,
-		}}
+		}
 		if got := strings.Join(planned(r, c.live), " "); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
@@ -129,10 +130,10 @@ func TestReturnTouchesOnlyWhatTheSourceHasChanged(t *testing.T) {
 	versions := []string{"", "KEY `k` (`v`)", "KEY `k` (`v`,`id`)"}
 	for n := range 81 {
 		sourceWas, targetWas, source, target := versions[n%3], versions[n/3%3], versions[n/9%3], versions[n/27]
-		r := &Runner{Merge: Merge{
+		r := &Runner{
 			Base:   NewBaseline(tables{"t": sourceWas}.schema(), tables{"t": targetWas}.schema()),
 			Source: tables{"t": source}.schema(), Target: tables{"t": target}.schema(),
-		}}
+		}
 		isOwn := sourceWas == "" && targetWas != "" && target != ""
 		mustChange := source != sourceWas && source != target && !isOwn
 		if got := planned(r, false); (len(got) > 0) != mustChange {

@@ -72,7 +72,7 @@ type pipeline struct {
 }
 
 func (t *pgTransaction) SendPipeline(ctx context.Context, list []sqldb.TableChanges) (complete bool, err error) {
-	return (&pipeline{script: script{db: t.p}}).send(ctx, list)
+	return (&pipeline{db: t.p}).send(ctx, list)
 }
 
 // send adds changes, runs all statements, and reports whether each update has found its row.

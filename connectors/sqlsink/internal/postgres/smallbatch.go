@@ -51,7 +51,7 @@ func (p *pgDatabase) isConnected(ctx context.Context) bool {
 
 // writeSmall begins a transaction, and reports whether it has written the offset and all changes.
 func (p *pgDatabase) writeSmall(ctx context.Context, batch sqldb.SmallBatch) bool {
-	b := &pipeline{script: script{db: p}}
+	b := &pipeline{db: p}
 	for _, statement := range beginSmall {
 		b.add(statement, nil, nil)
 	}
