@@ -9,13 +9,16 @@ from typing import Any
 
 import numpy as np
 import onnxruntime
-from huggingface_hub import snapshot_download
+from huggingface_hub import constants, snapshot_download
 from tokenizers import Padding, Tokenizer, Truncation
 
 MODEL = "Xenova/all-MiniLM-L6-v2"
 FILE = "onnx/model.onnx"
 
 AT_ONCE = 32  # texts; more need more memory and are no faster
+
+# The environment may set a timeout of decades for a slow mirror, but Python's sockets refuse more than 24 days.
+constants.HF_HUB_ETAG_TIMEOUT = min(constants.HF_HUB_ETAG_TIMEOUT, 24 * 3600)
 
 
 class Model:
