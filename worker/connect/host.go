@@ -2,7 +2,6 @@ package connect
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -153,7 +152,7 @@ func (x *host) ended() bool {
 // start launches the JVM. discovery is Kafka Connect's plugin.discovery.
 func (x *host) start(discovery string) {
 	o := x.hosts.opts
-	java, err := o.java()
+	java, err := findJava()
 	if err != nil {
 		x.err = err
 		close(x.ready)
@@ -179,6 +178,8 @@ func javaOptions(given string) []string {
 	own := []string{
 		"-XX:TieredStopAtLevel=1",     // a third less processor time, and as fast once warm
 		"-XX:+ExitOnOutOfMemoryError", // a JVM without memory does not recover
+		// gRPC and many plugins load native libraries.
+		"--enable-native-access=ALL-UNNAMED",
 		// Connect tells of each class and setting. The plugins log as they like.
 		"-Dorg.slf4j.simpleLogger.log.org.apache.kafka=warn",
 		"-Dorg.slf4j.simpleLogger.log.io.grpc=error",
@@ -300,5 +301,3 @@ func (x *host) log(line string) {
 	}
 	log.Log(context.Background(), level, "plugin output", "line", text)
 }
-
-var errNoJava = errors.New("plugin.path needs Java 25 or later: install it, or set JAVA_HOME to its directory")
