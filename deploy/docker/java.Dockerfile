@@ -1,7 +1,8 @@
-# The binary and the program that runs Kafka Connect's plugins, on an image with Java 25 or later. Build both first:
+# The binary and the program that runs Kafka Connect's plugins, on an image with Java 17 or later. Build both first:
 #   make build connect-host && docker build -f deploy/docker/java.Dockerfile -t millrace-java .
 # Mount the plugins, and name their folder: docker run -v /opt/connectors:/connectors millrace-java
-ARG JAVA=eclipse-temurin:25-jre
+# Plugins with an older Hadoop fail on Java 25.
+ARG JAVA=eclipse-temurin:21-jre
 FROM ${JAVA}
 COPY bin/millrace /usr/bin/millrace
 COPY bin/licenses/millrace.txt /licenses/

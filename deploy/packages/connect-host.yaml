@@ -21,9 +21,9 @@ contents:
 
 overrides:
   deb:
-    depends: [millrace, "java25-runtime-headless | java25-runtime"]
+    depends: [millrace, "java17-runtime-headless | java17-runtime | java21-runtime-headless | java25-runtime-headless"]
   rpm:
-    depends: [millrace, "java-headless >= 1:25"]
+    depends: [millrace, "java-headless >= 1:17"]
 
 rpm:
   buildhost: localhost

@@ -292,7 +292,7 @@ func pluginKeys() []configdef.Key {
 			Name: PluginPath, Type: configdef.List, Default: "", Group: "Plugins", Example: "/usr/share/java,/opt/connectors",
 			Doc: "Folders with plugins, comma-separated. Each child is a plugin: a program with connectors, a folder " +
 				"with a millrace.json, or a plugin of Kafka Connect (a jar, or a folder with jars), which needs " +
-				"Java 25 or later. Connectors run on the workers that have their plugin.",
+				"Java 17 or later. Connectors run on the workers that have their plugin.",
 		},
 		{
 			Name: PluginDiscovery, Type: configdef.String, Default: "hybrid_warn", Group: "Plugins",

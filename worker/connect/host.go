@@ -2,6 +2,7 @@ package connect
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -152,7 +153,7 @@ func (x *host) ended() bool {
 // start launches the JVM. discovery is Kafka Connect's plugin.discovery.
 func (x *host) start(discovery string) {
 	o := x.hosts.opts
-	java, err := findJava()
+	java, err := o.java()
 	if err != nil {
 		x.err = err
 		close(x.ready)
@@ -301,3 +302,5 @@ func (x *host) log(line string) {
 	}
 	log.Log(context.Background(), level, "plugin output", "line", text)
 }
+
+var errNoJava = errors.New("plugin.path needs Java 17 or later: install it, or set JAVA_HOME to its directory")

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -34,6 +36,17 @@ type Options struct {
 	Logger *slog.Logger
 }
 
+func (o Options) java() (string, error) {
+	if home := os.Getenv("JAVA_HOME"); home != "" {
+		return filepath.Join(home, "bin", "java"), nil
+	}
+	path, err := exec.LookPath("java")
+	if err != nil {
+		return "", errNoJava
+	}
+	return path, nil
+}
+
 // Register makes the connectors of plugin.path known, as if they were built in. It takes as long as a new plugin
 // needs to be looked through.
 func Register(ctx context.Context, o Options) (*Hosts, error) {
@@ -48,7 +61,7 @@ func Register(ctx context.Context, o Options) (*Hosts, error) {
 	if len(folders) == 0 {
 		return &Hosts{opts: o, log: o.Logger, running: map[string]*host{}}, nil
 	}
-	if err := checkJava(ctx); err != nil {
+	if _, err := o.java(); err != nil {
 		return nil, err
 	}
 	if jars, _ := filepath.Glob(filepath.Join(o.Host, "*.jar")); len(jars) == 0 {

@@ -19,7 +19,7 @@ type tableSink struct{ rows }
 
 var (
 	blocked = connectors.BlockedError{
-		Topic: "t", Partition: 2, Offset: 3, Table: "copy", Err: errors.New("no"),
+		TopicPartition: connectors.TopicPartition{Topic: "t", Partition: 2}, Offset: 3, Table: "copy", Err: errors.New("no"),
 	}
 	scanned = [][][]byte{{[]byte(strings.Repeat("x", 300<<10)), {0xff}}, {nil, {}}}
 )

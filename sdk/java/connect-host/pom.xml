@@ -7,7 +7,8 @@
   <version>1</version>
 
   <properties>
-    <maven.compiler.release>25</maven.compiler.release>
+    <!-- Users choose the JVM that their plugins support. Those with an older Hadoop fail on Java 25. -->
+    <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- The host uses classes of Connect's runtime that are no public API: a new version must pass the tests.
          Kafka 4.4 has moved classes that the plugins of Debezium and MirrorMaker need. -->
