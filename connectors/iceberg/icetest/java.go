@@ -20,7 +20,8 @@ import (
 //go:embed *.java
 var sources embed.FS
 
-// Java returns the command that runs one of this package's Java programs in a folder.
+// Java returns the command that runs one of this package's Java programs in a folder. It uses the
+// JVM that tools/install has put beside the jars.
 func Java(ctx context.Context, t testing.TB, folder, jars, program string, args ...string) *exec.Cmd {
 	t.Helper()
 	source, err := sources.ReadFile(program + ".java")
@@ -36,7 +37,7 @@ func Java(ctx context.Context, t testing.TB, folder, jars, program string, args 
 	}
 	words = append(words, "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED",
 		"--add-opens=java.base/sun.util.calendar=ALL-UNNAMED", program+".java")
-	cmd := exec.CommandContext(ctx, "java", append(words, args...)...)
+	cmd := exec.CommandContext(ctx, filepath.Join(jars, "../java/bin/java"), append(words, args...)...)
 	cmd.Dir = folder
 	return cmd
 }
