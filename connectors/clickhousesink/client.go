@@ -173,7 +173,7 @@ func (c *client) post(ctx context.Context, params url.Values, body []byte) (*htt
 		if ue, ok := errors.AsType[*url.Error](err); ok {
 			err = ue.Err // the URL holds the statement
 		}
-		if strings.Contains(err.Error(), "HTTP response to HTTPS client") {
+		if errors.Is(err, http.ErrSchemeMismatch) {
 			err = fmt.Errorf("the server at %s does not use TLS on this port", c.url)
 			return nil, configdef.WithAdvice(err, configdef.Advice{
 				Connector: ": set " + keySSL + "=false, or use its TLS port, usually 8443",

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
+	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -152,7 +152,8 @@ func explain(err error) error {
 			configdef.Ref(keyPassword), err)
 	case mongoclient.HasCode(err, 13):
 		return fmt.Errorf("the user lacks a privilege: grant it readWrite on the database: %w", err)
-	case mongo.IsNetworkError(err), mongo.IsTimeout(err), errors.Is(err, context.DeadlineExceeded), strings.Contains(err.Error(), "server selection error"):
+	case mongo.IsNetworkError(err), mongo.IsTimeout(err), errors.Is(err, context.DeadlineExceeded),
+		errors.As(err, new(topology.ServerSelectionError)):
 		return connectors.Retriable(mongoclient.Unreachable(keyURI, err))
 	case errors.As(err, &labelled) && (labelled.HasErrorLabel("RetryableWriteError") || labelled.HasErrorLabel("TransientTransactionError")):
 		return connectors.Retriable(err)

@@ -158,7 +158,7 @@ func (c *client) send(ctx context.Context, method, path string, body []byte) ([]
 		if ue, ok := errors.AsType[*url.Error](err); ok {
 			err = ue.Err
 		}
-		if strings.Contains(err.Error(), "HTTP response to HTTPS client") {
+		if errors.Is(err, http.ErrSchemeMismatch) {
 			return nil, configdef.Errorf("%s does not use TLS: use http:// in %s", base, configdef.Ref(keyURL))
 		}
 		return nil, connectors.Retriable(webclient.Unreachable(base, err))

@@ -156,6 +156,9 @@ func TestGroupOfAnotherCluster(t *testing.T) {
 				}
 			}
 			succeed(t, prod.admin.DeleteGroup(ctx, group))
+			// A missing group is no error.
+			succeed(t, prod.admin.DeleteGroup(ctx, group))
+			succeed(t, prod.admin.DeleteGroupOffset(ctx, group, tp))
 		}
 	})
 }

@@ -2,9 +2,9 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
-	"strings"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -192,7 +192,7 @@ func (a *Admin) DeleteGroupOffset(ctx context.Context, group string, tp TopicPar
 	_, err := within(ctx, a, func() (struct{}, error) {
 		return struct{}{}, a.admin.DeleteConsumerGroupOffset(group, tp.Topic, tp.Partition)
 	})
-	if err != nil && !strings.Contains(err.Error(), sarama.ErrGroupIDNotFound.Error()) {
+	if err != nil && !errors.Is(err, sarama.ErrGroupIDNotFound) {
 		return fmt.Errorf("cannot delete the offset of %s-%d in group %s: %w", tp.Topic, tp.Partition, group,
 			onGroup.needs("Delete", group, err))
 	}
@@ -216,7 +216,7 @@ func (a *Admin) DeleteGroup(ctx context.Context, group string) error {
 		return err
 	}
 	_, err := within(ctx, a, func() (struct{}, error) { return struct{}{}, a.admin.DeleteConsumerGroup(group) })
-	if err != nil && strings.Contains(err.Error(), sarama.ErrGroupIDNotFound.Error()) {
+	if errors.Is(err, sarama.ErrGroupIDNotFound) {
 		return nil
 	}
 	return onGroup.needs("Delete", group, err)
