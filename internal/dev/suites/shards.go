@@ -18,6 +18,7 @@ var packageShards = []suite{
 			"internal/telemetry/...": all, "internal/verify/contract": all, "internal/verify/derive": all,
 			"internal/verify/erase": all, "internal/verify/pairing": all, "proto/...": all, "sdk/go/...": all,
 			"connectors": all, "connectors/configdef": all, "connectors/record": all, "connectors/transform/...": all,
+			"connectors/internal/clienttls": all,
 		},
 		tests: selection{
 			"internal/dev/bench": all, "internal/dev/compat": all, "internal/dev/docgen": all,
