@@ -24,7 +24,7 @@ const goModule = `module github.com/millrace/millrace
 go 1.27
 
 require (
-	google.golang.org/grpc v1.85.0
+	google.golang.org/grpc v1.86.0
 	google.golang.org/protobuf v1.36.12
 )
 `
