@@ -22,6 +22,7 @@ func tableProgress(p *clusterv1.Progress) (tables []api.TableProgress, synced ma
 		tables = append(tables, api.TableProgress{
 			Source: t.Source, Table: t.Table, State: api.TableState(t.State), Cause: t.Cause,
 			RowsLoaded: t.RowsLoaded, Changes: t.Changes, LagMS: lag, ReloadedUnixMS: t.ReloadedUnixMs,
+			WaitingSinceUnixMS: t.HeldSinceUnixMs,
 		})
 	}
 	return tables, p.GetStreams().GetSynced()

@@ -27,6 +27,8 @@ type TableProgress struct {
 	Changes    int64 `json:"changes"`
 	// LagMS is the age of the oldest change that is not yet in the target, or -1 if it is unknown.
 	LagMS int64 `json:"lag_ms"`
+	// WaitingSinceUnixMS is the time of the oldest change that is paused or suspended, or 0.
+	WaitingSinceUnixMS int64 `json:"waiting_since_unix_ms,omitempty"`
 	// ReloadedUnixMS is the end of the latest reload after the first load.
 	ReloadedUnixMS int64 `json:"reloaded_unix_ms,omitempty"`
 }

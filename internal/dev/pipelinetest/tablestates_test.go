@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
@@ -122,23 +123,33 @@ func (r tableRun) pauseOrders() {
 }
 
 func (r tableRun) suspendOrders() {
+	began := time.Now()
 	r.write("UPDATE orders SET price = 'NaN' WHERE id = 5", "DELETE FROM orders WHERE id = 91")
 	r.awaitState("orders", "suspended")
 	r.restart()
 	r.requireOthersFlow("during_suspension")
 	r.awaitState("orders", "suspended")
-	r.requireOrdersListed()
+	r.requireOrdersListed(began)
 	r.write("UPDATE orders SET price = 0 WHERE id = 5")
 	r.command("table", "reload", "copy", "orders")
 	r.awaitState("orders", "streaming")
 }
 
 // requireOrdersListed checks that a table which a copy has rejected is listed, and cannot be skipped.
-func (r tableRun) requireOrdersListed() {
+// Its rejected change was written after began.
+func (r tableRun) requireOrdersListed(began time.Time) {
 	r.await("orders in the list", func() bool {
 		list, _ := r.pipeline("suspended", "list", "copy").Output()
 		return strings.Contains(string(list), "public.orders")
 	})
+	found, err := parseJSON[api.ParkedRows](output(r.t, r.pipeline("suspended", "list", "copy", "--json")))
+	check(r.t, err)
+	for _, row := range found.Rows {
+		if row.SinceUnixMS < began.UnixMilli() || row.SinceUnixMS > time.Now().UnixMilli() {
+			r.t.Errorf("%s is suspended since %v, but its change was written at %v",
+				row.Table, time.UnixMilli(row.SinceUnixMS), began)
+		}
+	}
 	if list := string(output(r.t, r.pipeline("parked", "list", "copy"))); list != "no row is parked\n" {
 		r.t.Errorf("the released list is:\n%s", list)
 	}

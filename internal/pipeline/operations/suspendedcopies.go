@@ -38,7 +38,10 @@ func (s *Operator) suspendedTables(p *stored.Pipeline) (rows []api.ParkedRow) {
 		for _, task := range s.cluster.Report(m.Name).Tasks {
 			for _, t := range task.Tables {
 				if t.State == api.TableSuspended {
-					rows = append(rows, api.ParkedRow{Table: t.Table, Target: m.Part, Cause: t.Cause, WholeTable: true})
+					rows = append(rows, api.ParkedRow{
+						Table: t.Table, Target: m.Part, Cause: t.Cause, WholeTable: true,
+						SinceUnixMS: t.WaitingSinceUnixMS,
+					})
 				}
 			}
 		}
