@@ -53,6 +53,8 @@ func TestGuideSearchByMeaning(t *testing.T) {
 	}
 	r.env = slices.Concat(os.Environ(), passwords, []string{
 		"PATH=" + filepath.Join(r.dir, "bin") + ":" + os.Getenv("PATH"), "MILLRACE_URL=" + cluster.URL,
+		// hf crashes if the environment sets a timeout above the 24 days that Python's sockets accept.
+		"HF_HUB_ETAG_TIMEOUT=600",
 	})
 	// make prepares this environment, so that the page has little to install.
 	environment := filepath.Join(r.dir, "embeddings")
