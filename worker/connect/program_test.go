@@ -295,8 +295,8 @@ func testSource(t *testing.T, p *connectors.Plugin, config map[string]string) {
 	for range 2 {
 		task := p.NewSource()
 		err := task.Open(t.Context(), connectors.SourceContext{
-			TaskContext: connectors.TaskContext{Connector: "x", Tasks: 1, Config: config, Logger: slog.New(slog.DiscardHandler)},
-			Offset:      func(context.Context, map[string]any) (map[string]any, error) { return stored, nil },
+			Connector: "x", Tasks: 1, Config: config, Logger: slog.New(slog.DiscardHandler),
+			Offset: func(context.Context, map[string]any) (map[string]any, error) { return stored, nil },
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -19,7 +19,7 @@ type tableSink struct{ rows }
 
 var (
 	blocked = connectors.BlockedError{
-		TopicPartition: connectors.TopicPartition{Topic: "t", Partition: 2}, Offset: 3, Table: "copy", Err: errors.New("no"),
+		Topic: "t", Partition: 2, Offset: 3, Table: "copy", Err: errors.New("no"),
 	}
 	scanned = [][][]byte{{[]byte(strings.Repeat("x", 300<<10)), {0xff}}, {nil, {}}}
 )

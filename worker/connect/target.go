@@ -171,8 +171,8 @@ func (t *target) Flush(ctx context.Context) error {
 func (t *target) blame(bad []*connectorv1.BadRecord, f *connectorv1.Failure) error {
 	if b := f.GetBlocked(); b != nil && !f.Retriable && !f.Restart {
 		return &connectors.BlockedError{
-			TopicPartition: connectors.TopicPartition{Topic: b.Topic, Partition: b.Partition},
-			Offset:         b.Offset, Table: b.Table, Err: failure(f, t.tc.Logger),
+			Topic: b.Topic, Partition: b.Partition,
+			Offset: b.Offset, Table: b.Table, Err: failure(f, t.tc.Logger),
 		}
 	}
 	if f != nil {
