@@ -70,7 +70,7 @@ func (t *topicSink) flushBatch(ctx context.Context, persist bool) error {
 		if n == flushes || !ok || se.verdict != sqldb.GaveWay {
 			return err
 		}
-		t.tc.Logger.Debug("the database rolled back the transaction because of a conflict with another transaction",
+		t.tc.Logger.Debug("repeating a transaction that the database has rolled back",
 			"err", err, "attempt", n)
 		retry := backoff.Policy{Min: 10 * time.Millisecond, Max: 10 * time.Second}
 		if err := retry.Wait(ctx, n); err != nil {

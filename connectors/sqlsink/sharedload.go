@@ -214,7 +214,11 @@ func (s *stream) writeLoaded(ctx context.Context, tx sqldb.Transaction) (bool, e
 		}
 	}
 	for _, p := range all {
-		if guilty, err := s.parallel.writer.write(ctx, tx, p); err != nil || len(guilty) > 0 {
+		guilty, err := s.parallel.writer.write(ctx, tx, p)
+		if len(guilty) > 0 || errors.As(err, new(abandonedLoadError)) {
+			return false, nil // task 0 writes the block, and reports its invalid rows
+		}
+		if err != nil {
 			return false, err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -19,6 +20,9 @@ type writer struct {
 	counts *counters
 	// size is the number of rows of one statement.
 	size int
+	// loadRejected is set once a rejected LOAD DATA has ended a transaction. The task then uses only
+	// INSERT, so that the repeated transaction cannot end in the same way. All connections share it.
+	loadRejected *atomic.Bool
 	// parents are the tables, in lower case, whose deletes cascade. looked is when they were read.
 	parents map[string]bool
 	looked  time.Time
@@ -30,7 +34,10 @@ type writer struct {
 }
 
 func newWriter(s *schema) *writer {
-	return &writer{session: s.session, counts: s.counts, size: s.dialect.AtOnce(int(s.v.Int(BatchSize)))}
+	return &writer{
+		session: s.session, counts: s.counts, size: s.dialect.AtOnce(int(s.v.Int(BatchSize))),
+		loadRejected: new(atomic.Bool),
+	}
 }
 
 // write brings a table's pending changes into it: deletes first, then rows; each key has one change, so their order is
@@ -201,6 +208,9 @@ func (t *writer) load(ctx context.Context, tx sqldb.Transaction, tgt *sqldb.Tabl
 	if !ok || len(list) < sqldb.LoadLeast || !t.v.Bool(LoadData) {
 		return 0, nil
 	}
+	if t.loadRejected.Load() {
+		return 0, nil
+	}
 	if end := slices.IndexFunc(list, func(c sqldb.Change) bool { return !c.Joins(list[0]) }); end >= 0 {
 		list = list[:end]
 	}
@@ -227,6 +237,9 @@ func (t *writer) load(ctx context.Context, tx sqldb.Transaction, tgt *sqldb.Tabl
 		*again = sqldb.Guess{}
 		return n, nil
 	}
+	if rejected, ok := errors.AsType[sqldb.LoadRejected](err); ok {
+		return 0, t.abandonLoads(tgt.Name, rejected)
+	}
 	again.Wrong() // also if the transaction is lost: a proxy may hang up on each LOAD DATA
 	why, ok := errors.AsType[sqldb.Unloaded](err)
 	if !ok {
@@ -238,6 +251,25 @@ func (t *writer) load(ctx context.Context, tx sqldb.Transaction, tgt *sqldb.Tabl
 	}
 	return n, nil
 }
+
+// abandonLoads switches the task to INSERT, and returns an error that has the transaction repeated.
+func (t *writer) abandonLoads(table string, cause sqldb.LoadRejected) error {
+	if !t.loadRejected.Swap(true) {
+		t.tc.Logger.Info("writing with INSERT until the task restarts, which is slower than LOAD DATA",
+			"table", table, "reason", cause.Error())
+	}
+	return connectors.Retriable(&serverError{sqldb.GaveWay, abandonedLoadError{cause}})
+}
+
+// abandonedLoadError means that a rejected LOAD DATA has ended the transaction.
+type abandonedLoadError struct{ cause sqldb.LoadRejected }
+
+func (e abandonedLoadError) Error() string {
+	return e.cause.Error() + "; the sink writes the rows again with INSERT"
+}
+
+// AvoidsCause asks the worker to repeat staged records with this task. A new task would try LOAD DATA again.
+func (abandonedLoadError) AvoidsCause() {}
 
 // look asks for the parents if it is time. A server that can't tell, or not in good time, has none.
 func (t *writer) look(ctx context.Context) error {

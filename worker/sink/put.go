@@ -3,6 +3,7 @@ package sink
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -212,6 +213,9 @@ func (l *loop) write(ctx context.Context, r *rows, first, n int) error {
 			l.taken(l.from)
 			return nil
 		}
+		if l.open.staged && errors.As(err, new(avoidableError)) {
+			return errRewind
+		}
 		if guilty := connectors.Blamed(err); len(guilty) > 0 {
 			err = l.rejecter.condemn(ctx, guilty)
 		} else {
@@ -222,6 +226,13 @@ func (l *loop) write(ctx context.Context, r *rows, first, n int) error {
 		}
 	}
 	return nil
+}
+
+// avoidableError is the error of a sink that has switched to another way of writing. The same task
+// must get the staged records again, because a new one would not know of the switch.
+type avoidableError interface {
+	error
+	AvoidsCause()
 }
 
 // retry applies errors.retry.timeout to a call of the sink, unless an error discards staged records.

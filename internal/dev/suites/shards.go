@@ -46,6 +46,7 @@ var packageShards = []suite{
 			"connectors/sqlsink/...": all, "connectors/internal/follow": all, "connectors/internal/tables": all,
 			"connectors/internal/takeover": all,
 		},
+		tests: selection{pipelinetest: "TestRejectedLoadInLargeTransaction"},
 	},
 	{
 		name: "clickhouse", subject: "the ClickHouse sink",

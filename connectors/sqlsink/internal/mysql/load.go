@@ -14,8 +14,9 @@ import (
 )
 
 // LOAD DATA LOCAL saves the server a third of its work, but it is more lenient than INSERT: it stores what it can of
-// an invalid row, and only warns. So each statement has a savepoint. At any warning or error the sink goes back to it,
-// and INSERT writes the rows or finds the guilty ones.
+// an invalid row, and only warns. So each statement has a savepoint. At any warning the sink goes back to it, and
+// INSERT writes the rows or finds the guilty ones. If the server returns an error after it has asked for the rows,
+// the driver closes the connection, so the whole transaction must be written again.
 
 // The number of rows in one LOAD DATA begins at loadLeast, and follows the server's speed.
 // Galera can commit in the middle of a statement with more than 10,000.
@@ -70,13 +71,17 @@ func (l *loadStatement) guarded(ctx context.Context, rows *loadRows) error {
 	if err == nil {
 		return nil
 	}
+	me, isFromServer := errors.AsType[*mysql.MySQLError](err)
 	if _, undo := l.m.tx.ExecContext(ctx, "ROLLBACK TO SAVEPOINT millrace"); undo != nil {
 		if _, ok := errors.AsType[sqldb.Unloaded](err); ok {
 			return undo
 		}
-		return err // it has ended the transaction, as a deadlock does
+		if verdict := l.m.db.Judge(err); isFromServer && (verdict == sqldb.Refused || verdict == sqldb.Lasting) {
+			return sqldb.LoadRejected{Number: me.Number}
+		}
+		return err // a deadlock or an outage has ended the transaction
 	}
-	if me, ok := errors.AsType[*mysql.MySQLError](err); ok {
+	if isFromServer {
 		return sqldb.Unloaded(fmt.Sprintf("the server answers it with error %d", me.Number)) // its text may show a value
 	}
 	return sqldb.Unloaded(err.Error())

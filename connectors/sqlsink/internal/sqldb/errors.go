@@ -46,7 +46,7 @@ const (
 	Passing
 	// Refused: values of a row are to blame; other rows may well pass.
 	Refused
-	// GaveWay: the transaction was rolled back for another one's sake.
+	// GaveWay: the transaction was rolled back, usually for another one's sake, and can be repeated at once.
 	GaveWay
 	// Outdated: the table is not as it was when it was looked at.
 	Outdated

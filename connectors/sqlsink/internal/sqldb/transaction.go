@@ -2,6 +2,7 @@ package sqldb
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/millrace/millrace/connectors"
 )
@@ -60,6 +61,7 @@ type TableChanges struct {
 // Loader is a transaction with a bulk load, which does not suit all tables and rows.
 type Loader interface {
 	// Load returns the number of rows that it has written, also with an error of the type Unloaded.
+	// Any other error ends the transaction.
 	Load(ctx context.Context, tgt *Table, list []Change, replace bool) (int, error)
 }
 
@@ -70,6 +72,14 @@ const LoadLeast = 500
 type Unloaded string
 
 func (u Unloaded) Error() string { return string(u) }
+
+// LoadRejected means that the server has rejected a bulk load, and that the transaction has ended.
+// INSERT may still succeed, or find the invalid row. It omits the server's text, which may show a value.
+type LoadRejected struct{ Number uint16 }
+
+func (r LoadRejected) Error() string {
+	return fmt.Sprintf("the server has rejected LOAD DATA with error %d", r.Number)
+}
 
 // Expecter is a transaction that can prepare a statement while the server works on the one before.
 type Expecter interface {
