@@ -127,7 +127,8 @@ func (s *settings) sslRefusal(err error) error {
 		cause := configdef.Errorf("%v; use verify_ca or verify_identity, and set %s.", err, configdef.Ref(keySSLCA))
 		return configdef.AsError([]configdef.Problem{configdef.InvalidBecause(keySSLMode, s.sslMode, cause)})
 	case errors.As(err, &host):
-		return sslProblem(keySSLMode, s.sslMode, fmt.Sprintf("the server's certificate is not valid for %s: %v; connect by a name that it contains, or use verify_ca", s.host, host))
+		return sslProblem(keySSLMode, s.sslMode, fmt.Sprintf("the server's certificate is not valid for %s: %v; "+
+			"connect by a name that it contains, or use verify_ca with the file of its authority", s.host, host))
 	case errors.As(err, new(x509.UnknownAuthorityError)), errors.As(err, new(x509.CertificateInvalidError)):
 		return sslProblem(keySSLCA, s.sslCA, fmt.Sprintf("the server's certificate is not trusted: %v; set this key to the file of the certificate authority", err))
 	case strings.Contains(err.Error(), "does not support TLS"):

@@ -81,7 +81,17 @@ func ownKeys() []configdef.Key {
 		{Name: keyUser, Type: configdef.String, Required: true, Example: "cdc", Importance: configdef.High, Group: cdc.GroupConnection, Doc: "User with the privileges SELECT, REPLICATION SLAVE and REPLICATION CLIENT. To read tables without a primary key, it also needs LOCK TABLES."},
 		cdc.PasswordKey,
 		{Name: keyServerID, Type: configdef.Long, NoDefault: true, HasMin: true, Min: 1, HasMax: true, Max: 4294967295, Importance: configdef.Medium, Group: cdc.GroupConnection, Doc: "Server id with which the connector registers as a replica. No other replica may use it. Not set: a number derived from the cluster's id and the connector's name."},
-		{Name: keySSLMode, Type: configdef.String, Default: "preferred", OneOf: []string{"disabled", "preferred", "required", "verify_ca", "verify_identity", "disable", "trust", "verify-ca", "verify-full"}, Group: cdc.GroupConnection, Doc: "Whether to encrypt the connection. preferred: if the server supports it. required: always. verify_ca: also checks the certificate. verify_identity: also checks the host name. The MariaDB connector's values disable, trust, verify-ca and verify-full mean disabled, required, verify_ca and verify_identity."},
+		{
+			Name: keySSLMode, Type: configdef.String, Default: "preferred", Group: cdc.GroupConnection,
+			OneOf: []string{
+				"disabled", "preferred", "required", "verify_ca", "verify_identity",
+				"disable", "trust", "verify-ca", "verify-full",
+			},
+			Doc: "Whether to encrypt the connection. preferred: if the server supports it. required: always. " +
+				"verify_ca: also checks the certificate, and the host name unless you give the authority's file. " +
+				"verify_identity: always checks both. The MariaDB connector's values disable, trust, verify-ca " +
+				"and verify-full mean disabled, required, verify_ca and verify_identity.",
+		},
 		{Name: keySSLCA, Type: configdef.String, Default: "", Group: cdc.GroupConnection, Doc: "PEM file with the certificate authorities to trust. Empty: those of the system."},
 		{Name: keySSLCert, Type: configdef.String, Default: "", Group: cdc.GroupConnection, Doc: "PEM file with the connector's own certificate, for users that need one (REQUIRE X509). Needs database.ssl.key."},
 		{Name: keySSLKey, Type: configdef.String, Default: "", Group: cdc.GroupConnection, DependsOn: []string{keySSLCert}, Doc: "PEM file with the private key of database.ssl.cert."},

@@ -187,7 +187,8 @@ func (s *settings) sslRefusal(err error) error {
 	var host x509.HostnameError
 	switch text := err.Error(); {
 	case errors.As(err, &host):
-		return sslProblem(keySSLMode, s.sslMode, fmt.Sprintf("the server's certificate is not valid for %s: %v; connect by a name that it contains, or use verify-ca", s.host, host))
+		return sslProblem(keySSLMode, s.sslMode, fmt.Sprintf("the server's certificate is not valid for %s: %v; "+
+			"connect by a name that it contains, or use verify-ca with the file of its authority", s.host, host))
 	case errors.As(err, new(x509.UnknownAuthorityError)), errors.As(err, new(x509.CertificateInvalidError)):
 		return sslProblem(keySSLCA, s.sslCA, fmt.Sprintf("the server's certificate is not trusted: %v; set this key to the file of the certificate authority", err))
 	case strings.Contains(text, "server refused TLS") && s.sslMode != "prefer": // which goes on without

@@ -99,7 +99,13 @@ func connectionKeys() []configdef.Key {
 		{Name: keyUser, Type: configdef.String, Required: true, Example: "cdc", Importance: configdef.High, Group: cdc.GroupConnection, Doc: "User with REPLICATION (on RDS: the role rds_replication) and SELECT on the tables. To create the publication, it also needs CREATE on the database and ownership of the tables."},
 		cdc.PasswordKey,
 		{Name: keyDatabase, Type: configdef.String, Required: true, Example: "shop", Importance: configdef.High, Group: cdc.GroupConnection, Doc: "Database to capture. Each connector captures one database."},
-		{Name: keySSLMode, Type: configdef.String, Default: "prefer", OneOf: []string{"disable", "allow", "prefer", "require", "verify-ca", "verify-full"}, Group: cdc.GroupConnection, Doc: "Whether to encrypt the connection. prefer (or allow): if the server supports it. require: always. verify-ca: also checks the certificate. verify-full: also checks the host name."},
+		{
+			Name: keySSLMode, Type: configdef.String, Default: "prefer", Group: cdc.GroupConnection,
+			OneOf: []string{"disable", "allow", "prefer", "require", "verify-ca", "verify-full"},
+			Doc: "Whether to encrypt the connection. prefer (or allow): if the server supports it. require: always. " +
+				"verify-ca: also checks the certificate, and the host name unless you give the authority's file. " +
+				"verify-full: always checks both.",
+		},
 		{Name: keySSLCA, Type: configdef.String, Default: "", Group: cdc.GroupConnection, Doc: "PEM file with the certificate authorities to trust. Empty: those of the system."},
 		{Name: keySSLCert, Type: configdef.String, Default: "", Group: cdc.GroupConnection, Doc: "PEM file with the connector's own certificate, for servers that require one. Needs database.sslkey."},
 		{Name: keySSLKey, Type: configdef.String, Default: "", Group: cdc.GroupConnection, DependsOn: []string{keySSLCert}, Doc: "PEM file with the private key of database.sslcert."},

@@ -77,7 +77,9 @@ func ownKeys() []configdef.Key {
 		{Name: Password, Type: configdef.Password, Default: "", Importance: configdef.High, Group: "Connection", Doc: "Password, if it is not in connection.url."},
 		{
 			Name: SSLMode, Type: configdef.String, Default: "preferred", OneOf: []string{"disabled", "preferred", "required", "verify_ca", "verify_identity"}, Importance: configdef.Medium, Group: "Connection",
-			Doc: "Whether to encrypt the connection. preferred: if the server supports it. required: always. verify_ca: also checks the certificate. verify_identity: also checks the host name.",
+			Doc: "Whether to encrypt the connection. preferred: if the server supports it. required: always. " +
+				"verify_ca: also checks the certificate, and the host name unless you give the authority's file. " +
+				"verify_identity: always checks both.",
 		},
 		{Name: SSLCA, Type: configdef.String, Default: "", Importance: configdef.Medium, Group: "Connection", DependsOn: []string{SSLMode}, Doc: "PEM file with the certificate authorities to trust. Empty: those of the system."},
 		{Name: SSLCert, Type: configdef.String, Default: "", Importance: configdef.Medium, Group: "Connection", Doc: "PEM file with the connector's own certificate. Needs connection.ssl.key."},

@@ -70,6 +70,10 @@ func (k Keys) Database(host, mode, ca, cert, key string) (*tls.Config, error) {
 		return nil, err
 	}
 	c.ServerName = host
+	if mode == "verify_ca" && ca == "" {
+		// Anyone can get a certificate from the system's authorities, so only the host name identifies the server.
+		mode = "verify_identity"
+	}
 	// preferred and required encrypt without verifying, as their names say
 	c.InsecureSkipVerify = mode != "verify_identity"
 	if mode == "verify_ca" {
