@@ -252,7 +252,7 @@ func (t *writer) load(ctx context.Context, tx sqldb.Transaction, tgt *sqldb.Tabl
 	return n, nil
 }
 
-// abandonLoads switches the task to INSERT, and returns an error that has the transaction repeated.
+// abandonLoads switches the task to INSERT. Its error makes the caller repeat the transaction.
 func (t *writer) abandonLoads(table string, cause sqldb.LoadRejected) error {
 	if !t.loadRejected.Swap(true) {
 		t.tc.Logger.Info("writing with INSERT until the task restarts, which is slower than LOAD DATA",
@@ -268,7 +268,8 @@ func (e abandonedLoadError) Error() string {
 	return e.cause.Error() + "; the sink writes the rows again with INSERT"
 }
 
-// AvoidsCause asks the worker to repeat staged records with this task. A new task would try LOAD DATA again.
+// AvoidsCause asks the worker to repeat staged records with this task. A new task would try
+// LOAD DATA again.
 func (abandonedLoadError) AvoidsCause() {}
 
 // look asks for the parents if it is time. A server that can't tell, or not in good time, has none.
