@@ -105,7 +105,7 @@ func stepKeys() []configdef.Key {
 		},
 		{
 			Name: Runtime, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Function",
-			Example: "platform=linux/amd64,python=3.11",
+			Example: "platform=linux/amd64,python=3.14",
 			Doc: "Runtimes that a deployed version needs. Its tasks run only on workers that announce them. " +
 				"millrace function deploy sets this key when it builds a directory.",
 		},

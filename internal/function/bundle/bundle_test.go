@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/sdk"
 )
 
-var arm = map[string]string{runtimes.Platform: "linux/arm64", runtimes.Python: "3.12", runtimes.Glibc: "2.28"}
+var arm = map[string]string{runtimes.Platform: "linux/arm64", runtimes.Python: "3.14", runtimes.Glibc: "2.28"}
 
 // project returns the options for a folder with pairs of file names and contents.
 func project(t *testing.T, files ...string) Options {
@@ -52,11 +52,11 @@ func TestPythonForAnotherPlatform(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if settings[commandKey] != `python3 my\ f.py` || settings[runtimes.Key] != "platform=linux/arm64,python=3.12" {
+	if settings[commandKey] != `python3 my\ f.py` || settings[runtimes.Key] != "platform=linux/arm64,python=3.14" {
 		t.Errorf("settings: %v", settings)
 	}
 	for text, want := range map[string]bool{
-		"markupsafe/_speedups.cpython-312-aarch64-linux-gnu.so": true, "millrace/handler.py": true,
+		"markupsafe/_speedups.cpython-314-aarch64-linux-gnu.so": true, "millrace/handler.py": true,
 		"hidden-secret": false, "millrace-build-": false,
 	} {
 		if bytes.Contains(archive.Bytes(), []byte(text)) != want {
