@@ -77,7 +77,11 @@ type Process struct {
 func (p *Process) Fenced() bool { return p.fenced }
 
 // passed on from the node's environment; everything else is the function's own affair.
-var passed = []string{"PATH", "HOME", "LANG", "LC_ALL", "TZ", "TMPDIR", "SSL_CERT_FILE", "SSL_CERT_DIR"}
+var passed = []string{
+	"PATH", "HOME", "LANG", "LC_ALL", "TZ", "TMPDIR", "SSL_CERT_FILE", "SSL_CERT_DIR",
+	// Without it, pyenv can start another Python than the one that the worker has announced.
+	"PYENV_VERSION",
+}
 
 // Start launches the command and waits until it is ready. A process that ends before, or is not ready in time, is an error with its
 // exit status and the last of what it printed.
