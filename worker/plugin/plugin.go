@@ -79,7 +79,7 @@ func (p *Process) Fenced() bool { return p.fenced }
 // passed on from the node's environment; everything else is the function's own affair.
 var passed = []string{
 	"PATH", "HOME", "LANG", "LC_ALL", "TZ", "TMPDIR", "SSL_CERT_FILE", "SSL_CERT_DIR",
-	// Without it, pyenv can start another Python than the one that the worker has announced.
+	// pyenv needs this variable to start the Python version that the worker has announced.
 	"PYENV_VERSION",
 }
 
