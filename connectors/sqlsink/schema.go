@@ -72,8 +72,7 @@ func (t *schema) errNoTable(name string) error {
 	if t.choices.installed != nil {
 		return errNotInstalled(name)
 	}
-	return configdef.Errorf("table %s does not exist at %s: create it, or set %s=evolve", name, t.connector.Shown(),
-		configdef.Ref("schema.evolution"))
+	return tables.WithEvolutionAdvice(fmt.Errorf("table %s does not exist at %s: create it", name, t.connector.Shown()))
 }
 
 // create makes a table with the source's columns and key; where the server does not take it, one whose columns need

@@ -3,6 +3,7 @@ package follow
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/millrace/millrace/connectors"
@@ -12,8 +13,7 @@ import (
 )
 
 // ErrNoTable is the error of a plan whose table the sink may not create.
-var ErrNoTable = configdef.Errorf("the target does not exist: create it, or set %s=evolve",
-	configdef.Ref("schema.evolution"))
+var ErrNoTable = tables.WithEvolutionAdvice(errors.New("the target does not exist: create it"))
 
 // ErrNoKey is the error of a table whose rows the sink cannot identify.
 var ErrNoKey = configdef.Errorf("the table has no primary key: add one, or set %s=reload in the source",

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -141,8 +140,8 @@ func (tgt *Target[T]) twinOf(src *record.Table, before Steps[T], s *Step[T]) str
 
 func (tgt *Target[T]) add(s *Step[T], inKey bool, policy Policy) (err error) {
 	if !policy.Evolve {
-		return configdef.Errorf("table %s lacks column %q of the source (%s): add it, or set %s=evolve", tgt.Name,
-			s.Column.Name, s.Column.Type, configdef.Ref("schema.evolution"))
+		return WithEvolutionAdvice(fmt.Errorf("table %s lacks column %q of the source (%s): add it", tgt.Name,
+			s.Column.Name, s.Column.Type))
 	}
 	s.Action = Add
 	s.Type, err = tgt.TypeOf(s.Column, inKey)

@@ -85,6 +85,15 @@ type Policy struct {
 // Evolution is the key of a policy.
 const Evolution = "schema.evolution"
 
+// WithEvolutionAdvice completes an error that asks the user to change the target's schema. A pipeline
+// is not advised to evolve it: the target of a pipeline back has the application's original tables.
+func WithEvolutionAdvice(err error) error {
+	return configdef.WithAdvice(err, configdef.Advice{
+		Connector: ", or set " + Evolution + "=evolve",
+		Pipeline:  ", because this target's " + Evolution + " does not let the pipeline do so",
+	})
+}
+
 // EvolutionKey declares it; more is what a sink has to add.
 func EvolutionKey(more string) configdef.Key {
 	return configdef.Key{

@@ -1,17 +1,11 @@
 package status
 
 import (
-	"strings"
-
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
-
-// withoutEvolution removes a sink's advice that would change the application's original tables.
-var withoutEvolution = strings.NewReplacer(
-	", or set schema.evolution=evolve", " by running the migration on the old database")
 
 // adviseMigration gives the steps for a migration to the tables of a pipeline back that follows
 // none.
@@ -19,16 +13,12 @@ func adviseMigration(p *stored.Pipeline, status *api.PipelineStatus) {
 	if !p.Returns || p.FollowsMigrations() {
 		return
 	}
-	for i := range status.Tables {
-		status.Tables[i].Cause = withoutEvolution.Replace(status.Tables[i].Cause)
-	}
 	for i := range status.Problems {
 		problem := &status.Problems[i]
 		code := connectors.Code(problem.Code)
 		if problem.Table == "" || code != connectors.CodeTableSuspended && code != connectors.CodeCopyDiffers {
 			continue
 		}
-		problem.Message = withoutEvolution.Replace(problem.Message)
 		problem.Fix = "Correct the cause in the old database. This pipeline changes no schema, so after a migration:\n" +
 			"1. Run the migration tool on the old database. If it finds nothing to do, the pipeline has copied its " +
 			"table of applied migrations: first delete the new versions from that table in the old database, or set " +
