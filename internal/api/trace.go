@@ -104,13 +104,13 @@ const (
 
 // The causes of waiting changes.
 const (
-	CauseBacklog   VerdictCause = "backlog"
-	CauseLoad      VerdictCause = "load"
-	CausePause     VerdictCause = "pause"
-	CauseHeldTable VerdictCause = "held-table"
-	CauseParkedKey VerdictCause = "parked-key"
-	CauseStepQueue VerdictCause = "step-queue"
-	CauseOutage    VerdictCause = "outage"
+	CauseBacklog        VerdictCause = "backlog"
+	CauseLoad           VerdictCause = "load"
+	CausePause          VerdictCause = "pause"
+	CauseSuspendedTable VerdictCause = "suspended-table"
+	CauseSuspendedRow   VerdictCause = "suspended-row"
+	CauseStepQueue      VerdictCause = "step-queue"
+	CauseOutage         VerdictCause = "outage"
 )
 
 // Verdict is the fate of a change or row in one target.

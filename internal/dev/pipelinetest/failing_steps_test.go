@@ -60,7 +60,7 @@ func TestFailingSteps(t *testing.T) {
 	n.awaitStatus("p", "public.orders ship: streaming", "public.orders for target ship: row id=1")
 	execute(t, source.db, "INSERT INTO orders VALUES (2)")
 	n.awaitStatus("p", "public.orders ship: suspended")
-	n.awaitTrace("orders", "2", "ship", api.VerdictWaiting, api.CauseHeldTable, "the service is down")
+	n.awaitTrace("orders", "2", "ship", api.VerdictWaiting, api.CauseSuspendedTable, "the service is down")
 	shipped.setDown(false)
 	n.awaitStatus("p", "public.orders ship: streaming", "public.pets ship: suspended")
 	ofSink := func(row string) bool { return strings.HasPrefix(row, "a step of ship") }

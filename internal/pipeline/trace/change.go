@@ -171,11 +171,11 @@ func (a attempt) obstacle() (_ api.Verdict, waits bool) {
 	case isHeld && a.IsTablePaused:
 		return verdict(api.VerdictWaiting, api.CausePause, "the table is paused"), true
 	case isHeld && h.Cause == "":
-		return verdict(api.VerdictWaiting, api.CauseHeldTable, "the table is catching up"), true
+		return verdict(api.VerdictWaiting, api.CauseSuspendedTable, "the table is catching up"), true
 	case isHeld && h.Failed == a.Offset && h.Row == a.Key && !h.IsBusy:
 		return h.rejection(), true
 	case isHeld:
-		return verdict(api.VerdictWaiting, api.CauseHeldTable, "the table is suspended: %s", h.Cause), true
+		return verdict(api.VerdictWaiting, api.CauseSuspendedTable, "the table is suspended: %s", h.Cause), true
 	case a.Offset < a.Passed || h != nil && h.Settled[a.Place]:
 		return api.Verdict{}, false
 	case a.IsPaused:
@@ -194,14 +194,14 @@ func (a attempt) obstacle() (_ api.Verdict, waits bool) {
 func (a attempt) judgeAmongTransactions() api.Verdict {
 	for _, t := range a.Transactions {
 		if a.isPartOf(t.ID) && t.IsBusy {
-			return verdict(api.VerdictWaiting, api.CauseHeldTable, "its transaction waits for a retry: %s", t.Cause)
+			return verdict(api.VerdictWaiting, api.CauseSuspendedTable, "its transaction waits for a retry: %s", t.Cause)
 		} else if a.isPartOf(t.ID) {
 			return verdict(api.VerdictRejected, api.CauseTarget, "%s", t.Cause)
 		}
 	}
 	for _, t := range a.Transactions {
 		if t.HoldsTable && t.TimeMS <= a.TimeMS {
-			return verdict(api.VerdictWaiting, api.CauseHeldTable, "it is behind another transaction: %s", t.Cause)
+			return verdict(api.VerdictWaiting, api.CauseSuspendedTable, "it is behind another transaction: %s", t.Cause)
 		}
 	}
 	return unknown("the recent deliveries lack its transaction, which waits if it shares a row with another: %s",
@@ -229,7 +229,7 @@ func (w Wait) verdict(isFailed bool) api.Verdict {
 	case w.IsTable:
 		return verdict(api.VerdictWaiting, api.CauseStepQueue, "the table's changes wait: %s", w.Cause)
 	case w.Cause == "":
-		return verdict(api.VerdictWaiting, api.CauseParkedKey, "the suspended row is catching up")
+		return verdict(api.VerdictWaiting, api.CauseSuspendedRow, "the suspended row is catching up")
 	}
-	return verdict(api.VerdictWaiting, api.CauseParkedKey, "the row is suspended: %s", w.Cause)
+	return verdict(api.VerdictWaiting, api.CauseSuspendedRow, "the row is suspended: %s", w.Cause)
 }

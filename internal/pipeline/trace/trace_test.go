@@ -45,8 +45,12 @@ func TestJudgeChange(t *testing.T) {
 		"skipped failure": {target: Target{SkippedMS: 200}, stage: Stage{Passed: 11}, steps: Fails, want: "skipped/step"},
 		"tolerant":        {stage: Stage{Passed: 11, Doubt: "it may drop"}, want: "unknown/"},
 		"rejected":        {stage: Stage{Passed: 11, Hold: &Hold{Failure: failure, Failed: 10}}, want: "rejected/target"},
-		"busy":            {stage: Stage{Passed: 11, Hold: &Hold{Failure: busy, Failed: 10}}, want: "waiting/held-table"},
-		"neighbour":       {stage: Stage{Passed: 11, Hold: &Hold{Failure: other, Failed: 10}}, want: "waiting/held-table"},
+		"busy": {
+			stage: Stage{Passed: 11, Hold: &Hold{Failure: busy, Failed: 10}}, want: "waiting/suspended-table",
+		},
+		"neighbour": {
+			stage: Stage{Passed: 11, Hold: &Hold{Failure: other, Failed: 10}}, want: "waiting/suspended-table",
+		},
 		"before the hold": {stage: Stage{Passed: 20, Hold: &Hold{Failure: other, Next: 11}}, want: "delivered/"},
 		"settled": {
 			stage: Stage{Hold: &Hold{Failure: other, Settled: map[Place]bool{here[0]: true}}}, want: "delivered/",
@@ -55,7 +59,7 @@ func TestJudgeChange(t *testing.T) {
 		"parked":       {stage: Stage{Passed: 11, Waits: []Wait{{Failure: failure, Changes: here}}}, want: "rejected/target"},
 		"behind its key": {
 			stage: Stage{Passed: 11, Waits: []Wait{{Failure: failure, Changes: []Place{{Offset: 5}, here[0]}}}},
-			want:  "waiting/parked-key",
+			want:  "waiting/suspended-row",
 		},
 		"slow step": {
 			stage: Stage{Passed: 11, Waits: []Wait{{IsTable: true, Changes: []Place{{10, AllRows}}}}},
@@ -187,8 +191,8 @@ func TestChangeInTransaction(t *testing.T) {
 	}{
 		"in the failed one":  {Stage{Transactions: failed}, "7", Passes, "rejected/target"},
 		"left out of it":     {Stage{Transactions: failed}, "7", Drops, "filtered/step"},
-		"busy":               {Stage{Transactions: busy}, "7", Passes, "waiting/held-table"},
-		"behind it":          {Stage{Transactions: failed}, "8", Passes, "waiting/held-table"},
+		"busy":               {Stage{Transactions: busy}, "7", Passes, "waiting/suspended-table"},
+		"behind it":          {Stage{Transactions: failed}, "8", Passes, "waiting/suspended-table"},
 		"before it":          {Stage{Transactions: failed, Passed: 11}, "6", Passes, "delivered/"},
 		"may have passed it": {Stage{Transactions: elsewhere}, "8", Passes, "unknown/"},
 		"has passed it":      {Stage{Transactions: elsewhere, Deliveries: listed}, "8", Passes, "delivered/"},
