@@ -13,8 +13,14 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
-// checkContextSource reports the problems of a source's context, and removes them from its survey.
-func (p *planRun) checkContextSource(m stored.Member, survey *connectors.Survey) {
+// contextCheck compares the contexts that the sources provide with the members that steps and targets read.
+type contextCheck struct {
+	// shapes has an entry for each source with a context.
+	shapes []contextShape
+}
+
+// addSource reports the problems of a source's context, and removes them from its survey.
+func (c *contextCheck) addSource(p *planRun, m stored.Member, survey *connectors.Survey) {
 	survey.Findings = slices.DeleteFunc(survey.Findings, func(f connectors.Finding) bool {
 		if f.Code == connectors.CodeNoContext {
 			p.addFrom(m, api.SeverityError, []connectors.Finding{f})
@@ -29,15 +35,15 @@ func (p *planRun) checkContextSource(m stored.Member, survey *connectors.Survey)
 	if s.Context.Prefix == "" {
 		shape.columns = survey.ContextColumns
 	}
-	p.contexts = append(p.contexts, shape)
-	p.checkContextExclude(s, shape, survey.ContextColumns)
+	c.shapes = append(c.shapes, shape)
+	checkContextExclude(p, s, shape, survey.ContextColumns)
 	for _, mask := range expansion.ContextMasks(&p.Change.Blueprint.Definition, s) {
-		p.checkContextMask(s, mask, survey.ContextColumns)
+		checkContextMask(p, s, mask, survey.ContextColumns)
 	}
 }
 
 // checkContextMask reports a step's effect on the context. columns is nil if they are unknown.
-func (p *planRun) checkContextMask(s definition.Source, mask expansion.ContextMask, columns []string) {
+func checkContextMask(p *planRun, s definition.Source, mask expansion.ContextMask, columns []string) {
 	removed := slices.DeleteFunc(mask.Columns, func(name string) bool {
 		return columns != nil && !containsFold(columns, name) || containsFold(s.Context.Exclude, name)
 	})
@@ -65,14 +71,14 @@ func (p *planRun) checkContextMask(s definition.Source, mask expansion.ContextMa
 	})
 }
 
-// checkContextReaders checks the mappings and conditions that read the context.
-func (p *planRun) checkContextReaders() {
+// checkReaders checks the mappings and conditions that read the context.
+func (c *contextCheck) checkReaders(p *planRun) {
 	for _, step := range definition.EveryStep(p.Spec) {
 		usage := exprcolumns.Analyze(step.Mapping)
 		if !usage.Uses("context") {
 			continue
 		}
-		p.checkContextReads(step.Label, "The mapping", usage.ContextMembers)
+		c.checkReads(p, step.Label, "The mapping", usage.ContextMembers)
 		copies := func(t definition.Target) bool {
 			return !t.Endpoint.Target.Events && cmp.Or(step.Owner, t.Name) == t.Name
 		}
@@ -86,7 +92,7 @@ func (p *planRun) checkContextReaders() {
 	}
 	for _, t := range p.Targets {
 		if usage := exprcolumns.Analyze(t.When); usage.Uses("context") {
-			p.checkContextReads(t.Name, "The condition", usage.ContextMembers)
+			c.checkReads(p, t.Name, "The condition", usage.ContextMembers)
 		}
 	}
 }

@@ -37,9 +37,9 @@ func TestContextAndSteps(t *testing.T) {
 		p := planRun{
 			Change: &revision.Change{Blueprint: expansion.NewBlueprint(d), Old: &stored.Pipeline{}}, out: &api.PipelinePlan{},
 		}
-		p.checkContextSource(stored.Member{Part: api.RoleSource},
+		p.contexts.addSource(&p, stored.Member{Part: api.RoleSource},
 			&connectors.Survey{ContextColumns: []string{"user", "email"}})
-		p.checkContextReaders()
+		p.contexts.checkReaders(&p)
 		problems := ""
 		for _, problem := range p.out.Problems {
 			problems += problem.Severity + " " + problem.Code

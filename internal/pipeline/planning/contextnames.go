@@ -31,7 +31,7 @@ func containsFold(names []string, name string) bool {
 }
 
 // checkContextExclude checks the names in context.exclude. columns are those of the context table.
-func (p *planRun) checkContextExclude(s definition.Source, shape contextShape, columns []string) {
+func checkContextExclude(p *planRun, s definition.Source, shape contextShape, columns []string) {
 	l := hidingList{
 		part: s.Name, subject: "context.exclude names", existing: columns, matcher: matchesFold,
 		absence: "table " + s.ContextTable() + " has no such column",
@@ -57,8 +57,8 @@ func (p *planRun) checkContextExclude(s definition.Source, shape contextShape, c
 	p.checkHiding(l)
 }
 
-// checkContextReads refuses a reader of members that no source provides. reader begins a sentence.
-func (p *planRun) checkContextReads(part, reader string, members []string) {
+// checkReads refuses a reader of members that no source provides. reader begins a sentence.
+func (c *contextCheck) checkReads(p *planRun, part, reader string, members []string) {
 	if !slices.ContainsFunc(p.Sources, func(s definition.Source) bool { return s.Context != nil }) {
 		p.add(api.SeverityError, part, connectors.Finding{
 			Code: connectors.CodeNoContext, Message: reader + " reads context, but no source has one.",
@@ -67,7 +67,7 @@ func (p *planRun) checkContextReads(part, reader string, members []string) {
 		return
 	}
 	for _, member := range members {
-		if !slices.ContainsFunc(p.contexts, func(s contextShape) bool { return s.mayHave(member) }) {
+		if !slices.ContainsFunc(c.shapes, func(s contextShape) bool { return s.mayHave(member) }) {
 			p.add(api.SeverityError, part, connectors.Finding{
 				Code: connectors.CodeNoMatch,
 				Message: fmt.Sprintf("%s reads context.%s, which is always null: the context table lacks that column, "+

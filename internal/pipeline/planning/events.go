@@ -46,7 +46,7 @@ func (p *planRun) checkTemplates(t definition.Target, rows [][]mapping.Column) {
 		reads := exprcolumns.Usage{Required: x.Columns, Old: x.OldColumns, AllOld: x.AllOld}
 		p.checkReads(t, rows, reader, x.Name, reads)
 		if x.Context {
-			p.checkContextReads(t.Name, reader, x.ContextMembers)
+			p.contexts.checkReads(p, t.Name, reader, x.ContextMembers)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func (p *planRun) checkReads(
 			Message: fmt.Sprintf("%s names the column %s, which %s.", reader, column, which),
 		})
 	}
-	p.checkTargetInput(t, reads, api.SeverityWarning, reader+" needs old values")
+	p.oldValues.checkTarget(p, t, reads, api.SeverityWarning, reader+" needs old values")
 }
 
 // checkLiterals finds a condition that compares a table's column with a value of another type.

@@ -16,7 +16,7 @@ import (
 )
 
 // A misspelled name in a list of columns to hide lets the intended values through. This file has
-// the one check of all such lists, and the lists of mappings. plan_hidden_keys.go has the others.
+// the one check of all such lists, and the lists of mappings. hiddenkeys.go has the others.
 
 // hidingList is a list of columns to hide, with the names that it could mean.
 type hidingList struct {

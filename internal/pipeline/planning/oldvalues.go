@@ -11,8 +11,29 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/revision"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
+
+// oldValueCheck finds the readers of old values that the source or an earlier step does not provide.
+type oldValueCheck struct {
+	// undeclared has the functions whose old rows are needed, but which are not deterministic.
+	undeclared map[string]bool
+}
+
+// newOldValueCheck asks the workers about the functions. If none can describe one, the status reports its gap.
+func (s *Planner) newOldValueCheck(ctx context.Context, c *revision.Change) oldValueCheck {
+	ctx, cancel := context.WithTimeout(ctx, describeTime)
+	defer cancel()
+	undeclared := map[string]bool{}
+	for _, step := range definition.EveryStep(c.Spec) {
+		if step.Function != "" && s.IsDeterministic != nil && c.OldRowTables(step) != "" {
+			is, err := s.IsDeterministic(ctx, step.Keys)
+			undeclared[step.Function] = err == nil && !is
+		}
+	}
+	return oldValueCheck{undeclared}
+}
 
 // oldValueReader is a condition, template, step or target that uses old values.
 type oldValueReader struct {
@@ -27,8 +48,8 @@ type oldValueReader struct {
 // oldValueGap says why a reader lacks old values, as a clause, and how it gets them.
 type oldValueGap struct{ cause, fix string }
 
-// checkOldValues reports the old values of a table that do not reach a reader.
-func (p *planRun) checkOldValues(r oldValueReader, table int) {
+// checkTable reports the old values of a table that do not reach a reader.
+func (c oldValueCheck) checkTable(p *planRun, r oldValueReader, table int) {
 	if !r.NeedsOldValues() {
 		return
 	}
@@ -40,7 +61,7 @@ func (p *planRun) checkOldValues(r oldValueReader, table int) {
 	for _, step := range r.behind {
 		if root := step.Keys[definition.KeyJoinTable]; root != "" && strings.HasSuffix("."+name, "."+root) {
 			gaps = nil // the join has stored the rows
-		} else if gap := p.gapOf(step, r.Usage); gap.cause != "" && step.Applies(name) {
+		} else if gap := c.gapOf(step, r.Usage); gap.cause != "" && step.Applies(name) {
 			gaps = append(gaps, gap)
 		}
 	}
@@ -53,22 +74,9 @@ func (p *planRun) checkOldValues(r oldValueReader, table int) {
 	}
 }
 
-// findUndeclared sets p.undeclared. If no worker can describe a function, the status reports its gap.
-func (s *Planner) findUndeclared(ctx context.Context, p *planRun) {
-	ctx, cancel := context.WithTimeout(ctx, describeTime)
-	defer cancel()
-	p.undeclared = map[string]bool{}
-	for _, step := range definition.EveryStep(p.Spec) {
-		if step.Function != "" && s.IsDeterministic != nil && p.OldRowTables(step) != "" {
-			is, err := s.IsDeterministic(ctx, step.Keys)
-			p.undeclared[step.Function] = err == nil && !is
-		}
-	}
-}
-
 // gapOf returns the zero value if a step gives a reader all its old values.
-func (p *planRun) gapOf(step definition.Step, reads exprcolumns.Usage) oldValueGap {
-	if p.undeclared[step.Function] {
+func (c oldValueCheck) gapOf(step definition.Step, reads exprcolumns.Usage) oldValueGap {
+	if c.undeclared[step.Function] {
 		return oldValueGap{
 			"the function of " + step.Label + " is not declared deterministic, and so does not compute them",
 			"If the function has no state or side effects, set its option deterministic, and deploy it again. " +
@@ -91,8 +99,8 @@ func (p *planRun) gapOf(step definition.Step, reads exprcolumns.Usage) oldValueG
 	return oldValueGap{}
 }
 
-// checkMappingInput checks the old values that a step's mapping reads.
-func (p *planRun) checkMappingInput(step definition.Step) {
+// checkMapping checks the old values that a step's mapping reads.
+func (c oldValueCheck) checkMapping(p *planRun, step definition.Step) {
 	route := (&stored.Pipeline{Spec: p.Spec}).Route("", step.Owner)
 	r := oldValueReader{
 		Usage: exprcolumns.Analyze(step.Mapping), part: step.Label, severity: api.SeverityWarning,
@@ -100,26 +108,26 @@ func (p *planRun) checkMappingInput(step definition.Step) {
 		behind: route[:slices.IndexFunc(route, func(s definition.Step) bool { return s.Label == step.Label })],
 	}
 	for _, i := range p.tablesThrough(step) {
-		p.checkOldValues(r, i)
+		c.checkTable(p, r, i)
 	}
 }
 
-// checkTargetInput checks the old values that a target reads.
-func (p *planRun) checkTargetInput(t definition.Target, reads exprcolumns.Usage, severity, need string) {
+// checkTarget checks the old values that a target reads.
+func (c oldValueCheck) checkTarget(p *planRun, t definition.Target, reads exprcolumns.Usage, severity, need string) {
 	r := oldValueReader{Usage: reads, part: t.Name, severity: severity, need: need, behind: p.Next.Route("", t.Name)}
 	for _, i := range p.tablesFor(t) {
-		p.checkOldValues(r, i)
+		c.checkTable(p, r, i)
 	}
 }
 
 // checkWholeChanges checks a target that passes on old values, which its receiver may not need.
-func (p *planRun) checkWholeChanges(t definition.Target) {
+func (c oldValueCheck) checkWholeChanges(p *planRun, t definition.Target) {
 	switch all := (exprcolumns.Usage{AllOld: true}); {
 	case !onlyPassesOldValues(t):
 	case t.Function != "": // it would repeat its side effect at each update
-		p.checkTargetInput(t, all, api.SeverityWarning, "The function needs old values if it reads changed or before")
+		c.checkTarget(p, t, all, api.SeverityWarning, "The function needs old values if it reads changed or before")
 	default:
-		p.checkTargetInput(t, all, api.SeverityNote, "The target passes on old values")
+		c.checkTarget(p, t, all, api.SeverityNote, "The target passes on old values")
 	}
 }
 

@@ -12,43 +12,6 @@ import (
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
-// ownedTables are the planned tables that a target refuses for one reason.
-type ownedTables struct {
-	part, severity string
-	finding        connectors.Finding
-	names          []string
-}
-
-// noteOwned takes the findings of owners from those of a copy, and returns the rest. A refusal is
-// only a warning if the change leaves the copy alone.
-func (p *planRun) noteOwned(m stored.Member, c api.PlannedCopy, all []connectors.Finding) (rest []connectors.Finding) {
-	severity := api.SeverityWarning
-	if c.Load || p.Old.Member(m.Name).Name == "" {
-		severity = api.SeverityError
-	}
-	for _, f := range all {
-		if f.Code != connectors.CodeTableOwned {
-			rest = append(rest, f)
-			continue
-		}
-		at := slices.IndexFunc(p.owned, func(o ownedTables) bool {
-			return o.part == m.Part && o.severity == severity && o.finding == f
-		})
-		if at < 0 {
-			at, p.owned = len(p.owned), append(p.owned, ownedTables{part: m.Part, severity: severity, finding: f})
-		}
-		p.owned[at].names = append(p.owned[at].names, c.Name)
-	}
-	return rest
-}
-
-func (p *planRun) addOwned() {
-	for _, o := range p.owned {
-		o.finding.Message += ": " + definition.Enumerate(o.names) + "."
-		p.add(o.severity, o.part, o.finding)
-	}
-}
-
 // recordDecides reports whether the target's record settles a table's collision with another
 // pipeline: the table exists, and this pipeline takes tables over, or has the table already.
 func (p *planRun) recordDecides(t definition.Target, table api.PlannedTable) bool {

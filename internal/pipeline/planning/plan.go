@@ -82,12 +82,11 @@ type planRun struct {
 	surveyed []connectors.SurveyedTable
 	// owners has the target for each index of a table that only this target's steps create.
 	owners map[int]string
-	// owned has the copies that belong to other pipelines or to applications.
-	owned []ownedTables
-	// undeclared has the functions whose old rows are needed, but which are not deterministic.
-	undeclared map[string]bool
-	// contexts has an entry for each source with a context.
-	contexts []contextShape
+
+	// These checks keep facts from one phase of the plan for a later one.
+	owned     ownedCopies
+	oldValues oldValueCheck
+	contexts  contextCheck
 }
 
 // planContext returns the context for calls of connectors.
@@ -172,12 +171,12 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 	if Refusal(p.out) == nil {
 		p.checkPatterns()
 		p.checkRecordTables()
-		s.findUndeclared(ctx, p)
+		p.oldValues = s.newOldValueCheck(ctx, c)
 		p.checkSteps(ctx)
 		p.checkProtection()
 		p.checkRemovedMasks()
 		p.checkSavedRows(s.live.SavedBookOf(c.Spec.Name).List())
-		p.checkContextReaders()
+		p.contexts.checkReaders(p)
 		p.checkContextRelease(s.cluster)
 		p.checkKeysRelease(s.cluster.KnowsContext)
 		p.checkStepsBehindKafka()
@@ -203,7 +202,7 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 		p.checkCollisions(ctx, s.foreignCopies(ctx, p))
 		s.checkReaders(p)
 	}
-	p.addOwned()
+	p.owned.report(p)
 	p.finishProblems()
 	return p.out
 }
@@ -252,7 +251,7 @@ func (p *planRun) survey(
 	if err != nil {
 		return fmt.Errorf("cannot list the tables: %w", err)
 	}
-	p.checkContextSource(m, survey)
+	p.contexts.addSource(p, m, survey)
 	for _, f := range survey.Findings {
 		p.addFrom(m, p.surveySeverity(m, f), []connectors.Finding{f})
 	}
@@ -329,7 +328,8 @@ func (p *planRun) place(
 			planned.Columns = append(planned.Columns, api.PlannedColumn(column))
 		}
 		table.Copies = append(table.Copies, planned)
-		findings := p.noteOwned(m, planned, plan.Findings)
+		isChanged := planned.Load || p.Old.Member(m.Name).Name == ""
+		findings := p.owned.take(m.Part, planned.Name, isChanged, plan.Findings)
 		for _, f := range findings {
 			p.addFrom(m, installationPlanner{p, m}.severityOf(table, f, severity), []connectors.Finding{f})
 		}

@@ -41,7 +41,7 @@ func (p *planRun) checkSteps(ctx context.Context) {
 		p.checkTargetLists(t, own)
 		p.checkCondition(t, own)
 		p.checkTemplates(t, own)
-		p.checkWholeChanges(t)
+		p.oldValues.checkWholeChanges(p, t)
 		p.checkOrderColumns(t.Name, t.OrderBy, p.tablesFor(t), own)
 	}
 }
@@ -52,7 +52,7 @@ func (p *planRun) trySteps(ctx context.Context, steps []definition.Step, rows []
 		if step.OrderBy != nil {
 			p.checkOrderColumns(step.Label, step.OrderBy, p.tablesThrough(step), rows)
 		}
-		p.checkMappingInput(step)
+		p.oldValues.checkMapping(p, step)
 		p.checkStepLists(step, rows)
 		var problems []string
 		m, err := mapping.Compile(step.Mapping, definition.SampleCostMax)

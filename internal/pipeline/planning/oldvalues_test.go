@@ -1,0 +1,29 @@
+package planning
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/internal/function/exprcolumns"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+)
+
+func TestStepsThatLoseOldValues(t *testing.T) {
+	t.Parallel()
+	check := oldValueCheck{undeclared: map[string]bool{"lookup": true, "mask": false}}
+	const stamps = `row.with({"seen": op})`
+	for _, c := range []struct{ function, mapping, reader, cause string }{
+		{function: "mask", reader: "before.price > 0"},
+		{function: "lookup", reader: "before.price > 0", cause: "is not declared deterministic"},
+		{mapping: `row.without("card")`, reader: "before.price > 0"},
+		{mapping: stamps, reader: "before.price > 0"},
+		{mapping: stamps, reader: `before.seen != ""`, cause: "cannot compute those of seen"},
+	} {
+		step := definition.Step{Label: "step 1"}
+		step.Function, step.Mapping = c.function, c.mapping
+		gap := check.gapOf(step, exprcolumns.Analyze(c.reader))
+		if !strings.Contains(gap.cause, c.cause) || (gap.cause == "") != (c.cause == "") {
+			t.Errorf("%+v: the cause is %q", c, gap.cause)
+		}
+	}
+}
