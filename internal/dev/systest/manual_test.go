@@ -26,8 +26,9 @@ import (
 // and the last one takes the cluster apart.
 var (
 	manualFirst = []string{
-		"README.md", "getting-started.md", "functions.md", "verify.md", "pipelines.md", "steps.md", "warehouse.md",
-		"publish.md", "audit.md", "notify.md", "trace.md", "connectors.md", "cli.md",
+		"README.md", "getting-started.md", "functions.md", "following-tables.md", "whole-databases.md", "verify.md",
+		"pipelines.md", "steps.md", "warehouse.md", "publish.md", "audit.md", "notify.md", "trace.md", "connectors.md",
+		"cli.md",
 	}
 	manualLast = "cluster.md"
 )
@@ -136,6 +137,10 @@ func (r *reader) finish(ctx context.Context, t *testing.T, page string) {
 		if want := []string{"Ann\t***\tnew", "Bob\t***\tnew"}; !slices.Equal(got, want) {
 			t.Errorf("the tutorial's copy has %q, want %q", got, want)
 		}
+	case "following-tables.md":
+		r.expectCopyAndDrop(ctx, t, page, "notes", "remark", "call Ann")
+	case "whole-databases.md":
+		r.expectCopyAndDrop(ctx, t, page, "visits", "page", "/", "/")
 	case "notify.md":
 		r.shell(ctx, t, page, "millrace pipeline wait alerts --timeout 5m")
 		if mails := r.mailbox.Mails(); len(mails) == 0 || mails[0].Subject != "Order 2 is cancelled" {
@@ -148,6 +153,16 @@ func (r *reader) finish(ctx context.Context, t *testing.T, page string) {
 	if name := pipelines[page]; name != "" {
 		r.shell(ctx, t, page, "millrace pipeline delete --clean "+name)
 	}
+}
+
+// expectCopyAndDrop checks a column of a page's table in the tutorial's copy. It then drops the table at the source,
+// because a reader of the later pages may have skipped this one.
+func (r *reader) expectCopyAndDrop(ctx context.Context, t *testing.T, page, table, column string, want ...string) {
+	t.Helper()
+	if got := tableRows(ctx, t, r.databases[page], "SELECT "+column+" FROM shop_copy."+table); !slices.Equal(got, want) {
+		t.Errorf("%s: the copy has %q, want %q", page, got, want)
+	}
+	r.statements(ctx, t, page, "DROP TABLE shop."+table)
 }
 
 // reader does what the pages say: on a cluster, in a directory of its own, and with databases of its own, since pages
@@ -182,7 +197,7 @@ func prepare(ctx context.Context, t *testing.T) *reader {
 	}
 	r := &reader{broker: embeddedBroker(t), dir: t.TempDir(), databases: map[string]*sql.DB{
 		"getting-started.md": my, "notify.md": my, "mysql.md": my, "pipelines.md": admin,
-		"postgresql.md": sales, "audit.md": sales,
+		"following-tables.md": my, "whole-databases.md": my, "postgresql.md": sales, "audit.md": sales,
 	}}
 	r.warehouse, r.mailbox = testkit.ClickHouseCurrent(t).Database(t), mailbox.Start(t, false)
 	secrets := []string{"SHOP_PASSWORD=secret", "WAREHOUSE_PASSWORD=secret", "SMTP_PASSWORD=" + mailbox.Password}
