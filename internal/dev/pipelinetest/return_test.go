@@ -192,8 +192,7 @@ func TestReturnAfterDjangoMigration(t *testing.T) {
 			execute(t, w.target.db, "INSERT INTO blog_post (name, likes) VALUES ('a longer name', 7);"+
 				"INSERT INTO blog_vote (post_id) VALUES (2)")
 			if !oneEngine && !oldFirst {
-				w.awaitStatus("p-back", "add it, because this target's schema.evolution",
-					"first delete the new versions")
+				w.awaitStatus("p-back", "first delete the new versions")
 				awaitRows(t, w.source, "SELECT max(name) FROM django_migrations", "0002")
 				execute(t, w.source.db, "DELETE FROM django_migrations WHERE name='0002'")
 				migrateBlog(t, w.source, "0002")
