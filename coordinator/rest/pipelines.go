@@ -82,7 +82,7 @@ func pipelineRoutes() []route {
 		},
 		{
 			method: http.MethodPost, path: one + "/acceptances", handle: acceptTable, in: api.Acceptance{},
-			out: ok(api.Acceptance{}), about: "Let a table continue that a step holds after a schema change.",
+			out: ok(api.Acceptance{}), about: "Let a table continue that a step has suspended after a schema change.",
 		},
 		{
 			method: http.MethodPost, path: one + "/undo", handle: undoIncident, in: api.IncidentUndoRequest{},

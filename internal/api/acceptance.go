@@ -7,7 +7,7 @@ import (
 
 // Acceptance is the body and the response of POST /millrace/v1/pipelines/{name}/acceptances.
 type Acceptance struct {
-	// Table is the table that a step holds. The response has its full name.
+	// Table is the table that a step has suspended. The response has its full name.
 	Table string `json:"table"`
 	// Issues, in the response, describe the changes that are accepted.
 	Issues []string `json:"issues,omitempty"`

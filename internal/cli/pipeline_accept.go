@@ -7,7 +7,7 @@ import (
 )
 
 func pipelineAcceptCommand(c *client) *cobra.Command {
-	const short = "Let a table continue that a step holds after a schema change"
+	const short = "Let a table continue that a step has suspended after a schema change"
 	return &cobra.Command{
 		Use: "accept PIPELINE TABLE", Short: short, Args: cobra.ExactArgs(2),
 		Long: short + ". The steps stay as they are, so first check in millrace pipeline status that the change hides " +
