@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/function/workload"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
@@ -104,7 +105,7 @@ func (db *Dashboard) brief(c *state.Connector, audited bool) api.Brief {
 	out.Function, _ = state.FunctionOf(c.Config)
 	units := db.cluster.units(c)
 	head := units[state.PlanningHalf]
-	out.State, out.Problem = head.state, gist(head.s.GetTrace())
+	out.State, out.Problem = head.state, fault.Gist(head.s.GetTrace())
 	if audited {
 		out.Ledger, out.VerifiedUnixMS = verdict(head.s.GetAudit())
 	} else if out.Kind != string(connectors.KindSink) {
@@ -113,7 +114,7 @@ func (db *Dashboard) brief(c *state.Connector, audited bool) api.Brief {
 	sum := api.Moment{LagRecords: -1, LagMS: -1}
 	for i := range c.TaskConfigs {
 		u := units[int32(i)]
-		at, problem := u.state, gist(u.s.GetTrace())
+		at, problem := u.state, fault.Gist(u.s.GetTrace())
 		p := u.s.GetProgress()
 		if stall := p.GetStall(); at == "RUNNING" && stall != nil {
 			at, problem = "STALLED", "waits for "+stall.WaitsFor
@@ -151,16 +152,6 @@ func add(sum *api.Moment, rate float64, lag, lagMS int64) {
 		sum.LagRecords = max(sum.LagRecords, 0) + lag
 	}
 	sum.LagMS = max(sum.LagMS, lagMS)
-}
-
-// gist shortens a trace to a line: its first one, and the last one where the first announces it.
-func gist(trace string) string {
-	trace = strings.TrimSpace(trace)
-	first, rest, more := strings.Cut(trace, "\n")
-	if more && strings.HasSuffix(first, ":") {
-		return first + " " + strings.TrimSpace(rest[strings.LastIndexByte(rest, '\n')+1:])
-	}
-	return first
 }
 
 // round2 rounds to two significant digits.

@@ -67,18 +67,6 @@ func TestRound2(t *testing.T) {
 	}
 }
 
-func TestGist(t *testing.T) {
-	t.Parallel()
-	for trace, want := range map[string]string{
-		"": "", "one": "one", "first\nsecond": "first",
-		"the function ended; its last output:\nTraceback\n  no module x\n": "the function ended; its last output: no module x",
-	} {
-		if got := gist(trace); got != want {
-			t.Errorf("%q became %q instead of %q", trace, got, want)
-		}
-	}
-}
-
 // A history forgets what is older than an hour, and connectors that are gone.
 func TestHistoryIsBounded(t *testing.T) {
 	t.Parallel()

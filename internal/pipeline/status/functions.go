@@ -133,6 +133,17 @@ func adviseOnFunction(p *stored.Pipeline, m stored.Member, problems []health.Pro
 	}
 }
 
+// outputAdvice returns a line with the command that shows the output of a member's function, or "".
+func outputAdvice(p *stored.Pipeline, m stored.Member) string {
+	f, _ := HostedBy(p, m)
+	name := f.Own[definition.KeyFunction]
+	if name == "" {
+		return ""
+	}
+	return "\nIf function " + name + " is the cause, this shows its output: " +
+		shell.Command("millrace function logs", name)
+}
+
 // suspectsOf reports whether a member's function gets a table, and whether a mapping does.
 // A problem does not tell which step has failed.
 func suspectsOf(p *stored.Pipeline, m stored.Member, table string) (function, other bool) {

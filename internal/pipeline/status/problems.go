@@ -131,6 +131,9 @@ func (o Observation) ProblemOf(m stored.Member, p health.Problem) api.PipelinePr
 			p.Fix += " If it does not end, " + fix
 		}
 	}
+	if p.Code == connectors.CodeTaskFailed {
+		p.Fix += outputAdvice(o.Pipeline, m)
+	}
 	if p.Code == connectors.CodeRecordsLost && p.Action == connectors.ActionReset && o.GetsReplaced(m) {
 		p.Severity, p.Action, p.Fix = health.Warning, "", "Wait: Millrace starts this part anew, and repairs the copies."
 	}

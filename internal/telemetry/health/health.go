@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/api/fault"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
@@ -152,8 +153,7 @@ func (c Connector) judgeState(u Unit) []Problem {
 	var p Problem
 	switch {
 	case u.State == "FAILED", u.State == "RESTARTING" && u.Status.GetTrace() != "":
-		cause, _, _ := strings.Cut(strings.TrimSpace(u.Status.GetTrace()), "\n")
-		p = Problem{Kind: Failed, Severity: Error, Message: "has failed: " + cause}
+		p = Problem{Kind: Failed, Severity: Error, Message: "has failed: " + fault.Gist(u.Status.GetTrace())}
 		p.Mentions = MentionsOf(u.Status.GetMentions())
 		p.Code = cmp.Or(connectors.Code(u.Status.GetCode()), connectors.CodeTaskFailed)
 		p.Action = connectors.Action(u.Status.GetAction())
@@ -171,7 +171,7 @@ func (c Connector) judgeState(u Unit) []Problem {
 	case u.State == "RUNNING" && progress.GetStall() != nil:
 		p = Problem{Kind: Stalled, Code: connectors.CodeTaskStalled, Severity: Error}
 		p.Message = "is stalled: it waits for " + DescribeWait(progress.Stall.WaitsFor) + "."
-		if cause, _, _ := strings.Cut(progress.Retrying, "\n"); cause != "" {
+		if cause := fault.Gist(progress.Retrying); cause != "" {
 			p.Message += " It retries after this error: " + cause
 			p.Mentions = MentionsOf(progress.RetryingMentions)
 		}
