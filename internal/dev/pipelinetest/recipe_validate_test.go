@@ -3,6 +3,7 @@ package pipelinetest
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -19,16 +20,22 @@ const validatedTables = `CREATE TABLE orders (id int PRIMARY KEY, email varchar(
 // deployPythonText deploys a function with the setting url, unless that is empty.
 func (n node) deployPythonText(name, text, url string) {
 	n.t.Helper()
+	var flags []string
+	if url != "" {
+		flags = []string{"--config", "url=" + url}
+	}
+	output(n.t, n.pythonDeployment(name, text, flags...))
+}
+
+func (n node) pythonDeployment(name, text string, flags ...string) *exec.Cmd {
+	n.t.Helper()
 	sdk, err := filepath.Abs("../../../sdk/python/src")
 	check(n.t, err)
 	file := filepath.Join(n.t.TempDir(), "main.py")
 	check(n.t, os.WriteFile(file, []byte(text), 0o600))
 	command := fmt.Sprintf("env PYTHONPATH=%s %s %s", sdk, testkit.PythonWith(n.t, "grpc"), file)
 	args := []string{"function", "deploy", name, "--command", command, "--start-timeout", "2m"}
-	if url != "" {
-		args = append(args, "--config", "url="+url)
-	}
-	output(n.t, n.command(args...))
+	return n.command(append(args, flags...)...)
 }
 
 // orderTransaction inserts an order with two lines, whose sum is 30.

@@ -272,7 +272,7 @@ var pipelineShards = []suite{
 			TestOutputOfHealthyPipeline TestPlanShowsEventTriggerInSource TestSuspendedTableNamesNoTopic
 			TestStatusAndLogsOfJoins TestSurveyListsTablesBesideAnUnreadableOne TestPlanNamesKeysAndLines
 			TestStatusNamesTheLimit TestLoadWaitsForATarget TestChangesOvertakeAReload TestStatusWordsKeyOfSink
-			TestPlanExplainsCertificatesOfTargets`},
+			TestPlanExplainsCertificatesOfTargets TestStatusSaysWhyAFunctionDoesNotStart`},
 	},
 	{
 		name: "comparisons", subject: "comparisons, checks of recent changes, and their cost",
@@ -284,7 +284,7 @@ var pipelineShards = []suite{
 				TestRecentChangesAreChecked TestRecentDocumentsAreChecked TestComparisonResumes TestIdleCost
 				TestCheckOfTargetOnlyReads TestWorkerWithLabelsCompares TestWorkerProbesWithoutTheLeadersAccess
 				TestSweepMovesBetweenWorkers TestUsersRepairOutlivesItsWorker TestRoundTrips
-				TestRoundTripsOfComparedRows TestRecentChangesOfManyTables`,
+				TestRoundTripsOfComparedRows TestRecentChangesOfManyTables TestChecksResumeAfterAFailedDeployment`,
 		},
 	},
 	{

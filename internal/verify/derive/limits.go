@@ -2,6 +2,7 @@ package derive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -15,6 +16,8 @@ type Limits struct {
 	Unchecked []string
 	// Doubt names a skipped step that may cause any difference, and says why it is skipped.
 	Doubt string
+	// StartFailed means that the step of Doubt should have run. The next comparison may be able to run it.
+	StartFailed bool
 	// Function names a skipped function, or is empty. Effect sums up all such functions.
 	Function string
 	Effect   change.Effect
@@ -30,6 +33,7 @@ func (l Limits) Runs() bool { return l.runs }
 func (l *Limits) doubt(s *step, more string) {
 	if l.Doubt == "" {
 		l.Doubt = fmt.Sprintf("%s %v%s", s.Label, s.skipped, more)
+		l.StartFailed = errors.Is(s.skipped, errNoStart)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/pipeline/definition"
@@ -26,6 +27,8 @@ import (
 
 // ErrNotDeterministic is the error of Runtime.Open for a function that a comparison must not call.
 var ErrNotDeterministic = errors.New("is not deterministic")
+
+var errNoStart = errors.New("does not start")
 
 // Runtime starts mappings and functions. It is safe for concurrent use.
 type Runtime interface {
@@ -288,7 +291,7 @@ func (r *Route) prepare(ctx context.Context, s *step) {
 		if s.function, err = r.engine.start(ctx, s.Keys); errors.Is(err, ErrNotDeterministic) {
 			s.skipped = err
 		} else if err != nil {
-			s.skipped = fmt.Errorf("does not start: %w", err)
+			s.skipped = fmt.Errorf("%w: %s", errNoStart, fault.Gist(err.Error()))
 		} else if text == "" {
 			s.keepsKeys = !s.function.GetsDeletes()
 		}

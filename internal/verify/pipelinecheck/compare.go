@@ -272,7 +272,7 @@ func (s *session) compareCopy(ctx context.Context, a *attempt, copied *pairing.P
 		a.Result, a.Reason, a.EqualUnixMS = api.ProofPartial, c.Failing+" fails for some rows", 0
 	}
 	a.excuse(r, plan)
-	if slices.ContainsFunc(a.Excluded, exceptions(s.except, name)) {
+	if slices.ContainsFunc(a.Excluded, exceptions(s.except, name)) && !plan.limits.StartFailed {
 		plan.doubt = "" // a user who lists a table's changed columns says that the others stay
 	}
 	if a.Result == api.ProofDifferent {
@@ -344,6 +344,9 @@ func (s *session) qualify(a *attempt, halted error, c derive.Comparison, plan co
 	case a.waits || a.structural && slices.ContainsFunc(s.waitingTables(a.pair.id), a.pair.dependsOn):
 		a.unknown(mayExplain("changes of the table wait for a step", a.Reason))
 		a.cause = causeBusy
+	case plan.limits.StartFailed: // advice to except columns would hide a real difference
+		a.Result, a.Keys = api.ProofUnknown, nil // the step may mask the keys
+		a.Reason = s.explain(errors.New(plan.doubt)) + "; deploy a version that starts, or roll the function back"
 	case c.Doubt != "":
 		a.unknown(mayExplain(c.Doubt, a.Reason))
 	case plan.doubt != "":

@@ -282,8 +282,14 @@ func (k *keyRound) compare(ctx context.Context, p *pair, reads verify.SourceRead
 		return found, o
 	}
 	r.describe(ctx, found, &o)
+	var plan columnPlan
+	if o.Verdict == control.Unknown {
+		plan = r.planColumns(ctx, p, p.id.table)
+	}
 	switch {
-	case o.Verdict == control.Unknown && r.planColumns(ctx, p, p.id.table).doubt != "":
+	case plan.limits.StartFailed: // a rollback ends this, so the next changes get a check again
+		o.Verdict, o.Check.LeftToSweep = control.Failed, found.Reason
+	case plan.doubt != "":
 		o.Verdict, o.Check.LeftToSweep = control.Omitted, found.Reason
 	case o.Verdict != control.Different:
 		o.Check.LeftToSweep = found.Reason
