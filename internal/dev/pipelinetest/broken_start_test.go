@@ -47,10 +47,10 @@ func TestChecksResumeAfterAFailedDeployment(t *testing.T) {
 		t.Fatalf("the deployment has succeeded:\n%s", out)
 	}
 
-	// awaitCheck keeps changing a row, because only changes cause a check.
+	// awaitCheck keeps inserting rows, because only changes cause a check.
 	awaitCheck := func(what string, holds func(api.RecentCheck) bool) {
 		testkit.Eventually(t, time.Minute, what, func() error {
-			execute(t, source.db, "UPDATE users SET name = md5(name) WHERE id = 1")
+			execute(t, source.db, "INSERT INTO users SELECT max(id) + 1, 'Eve', '3' FROM users")
 			status, err := api.NewClient(n.REST).PipelineStatus(t.Context(), "shop")
 			if err != nil {
 				return err
@@ -71,5 +71,6 @@ func TestChecksResumeAfterAFailedDeployment(t *testing.T) {
 	}
 
 	output(t, n.command("function", "rollback", "mask"))
-	awaitCheck("a completed check", func(c api.RecentCheck) bool { return c.Keys > 0 })
+	rolledBack := time.Now().UnixMilli()
+	awaitCheck("a completed check", func(c api.RecentCheck) bool { return c.AsOfUnixMS > rolledBack })
 }
