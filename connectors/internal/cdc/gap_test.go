@@ -144,6 +144,9 @@ func TestReplacedMongoDBOpensGap(t *testing.T) {
 			c.stop()
 			clear(c.ended)
 
+			// A cluster time is a second and a counter. Within one second, the other server could give its insert
+			// the time of the last change. The source then notices the lost token only at a later change.
+			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 			db = other.Client(t).Database(db.Name())
 			c.useMongoDB(other, db)
 			c.insertDocuments(db.Collection("t"), 1)
