@@ -162,7 +162,7 @@ func (p *peer) pythonClient(t *testing.T, kc string) []any {
 			}
 			// Connect refuses while its workers agree on who does what. kc shows the status alone, which is also that of a name that is taken.
 			passing := bytes.HasPrefix(out, []byte("409")) && !strings.HasPrefix(line, "create")
-			// Other tests share Connect's worker, which can then answer 500. Millrace, which has the login, must not.
+			// Connect can also answer 500 during a rebalance. Millrace, the peer with a login, must not.
 			passing = passing || p.login == "" && bytes.HasPrefix(out, []byte("500"))
 			if !passing && strings.Contains(string(out), until) {
 				steps = append(steps, map[string]any{"step": line, "result": p.leveled(strings.TrimSpace(string(out)))})

@@ -225,12 +225,13 @@ func (p *peer) run(t *testing.T) []answered {
 	return out
 }
 
-// do asks until the answer is the awaited one. Connect answers 409 while its workers agree on who does what: that passes.
+// do asks until the answer is the awaited one. It repeats a request that Connect refuses during a rebalance.
 func (p *peer) do(t *testing.T, r request) answered {
 	t.Helper()
 	for deadline := testkit.Deadline(40 * time.Second); ; time.Sleep(50 * time.Millisecond) {
 		status, header, body := p.once(t, r)
-		passing := status == http.StatusConflict && strings.Contains(body, "rebalance") || strings.Contains(body, "stale configuration")
+		isRefused := status == http.StatusConflict || status == http.StatusInternalServerError
+		passing := isRefused && strings.Contains(body, "rebalance") || strings.Contains(body, "stale configuration")
 		// Connect takes a connector's new config up as an end and a beginning; between them nobody has it.
 		between := r.until != "" && strings.Contains(body, `"state":"UNASSIGNED"`)
 		if !passing && !between && strings.Contains(body, p.fill(r.until)) {
