@@ -11,7 +11,7 @@ var packageShards = []suite{
 	{
 		name: "core", subject: "the CLI, formats, functions, comparisons and other shared packages",
 		raced: selection{
-			"internal/api": all, "internal/auth/...": all, "internal/cli": all, "internal/config": all,
+			"internal/api/...": all, "internal/auth/...": all, "internal/cli": all, "internal/config": all,
 			"internal/console": all, "internal/format/...": all, "internal/function/...": all,
 			"internal/host/...": all, "internal/migrate": all, "internal/network/...": all, "internal/node": all,
 			"internal/pipeline/...":  all,
