@@ -28,12 +28,11 @@ func TestKeysOfRepairsMustFitTheSource(t *testing.T) {
 
 func TestOnlyExtraRowsOfCreatedTablesAreRemovedByKey(t *testing.T) {
 	target := &pairing.End{}
-	r := result{pair: &pair{Pair: &pairing.Pair{To: target}}, named: []namedRows{
+	r := result{Table: "shop.orders", pair: &pair{Pair: &pairing.Pair{To: target}}, named: []namedRows{
 		{name: "shop.orders", report: &verify.Report{Extra: 1}},
 		{name: "shop.lines", report: &verify.Report{Extra: 2}},
 		{name: "shop.totals", report: &verify.Report{Changed: 3}},
 	}}
-	r.Table = "shop.orders"
 	var names []string
 	for _, rows := range r.createdExtra() {
 		names = append(names, rows.name)

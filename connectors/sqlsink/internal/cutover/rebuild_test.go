@@ -11,7 +11,7 @@ import (
 
 // entryOf returns an entry of the schema public that needs other entries.
 func entryOf(kind, tag, create string, needs ...*dumpEntry) *dumpEntry {
-	e := &dumpEntry{entryKey: entryKey{kind: kind, schema: "public", tag: tag}, create: create}
+	e := &dumpEntry{kind: kind, schema: "public", tag: tag, create: create}
 	for _, other := range needs {
 		e.need(other)
 	}
