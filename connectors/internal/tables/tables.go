@@ -85,8 +85,8 @@ type Policy struct {
 // Evolution is the key of a policy.
 const Evolution = "schema.evolution"
 
-// WithEvolutionAdvice completes an error that asks the user to change the target's schema. A pipeline
-// is not advised to evolve it: the target of a pipeline back has the application's original tables.
+// WithEvolutionAdvice completes an error that asks the user to change the target's schema. Only single
+// connectors get the advice to set evolve. In a reverse pipeline, it would alter the application's original tables.
 func WithEvolutionAdvice(err error) error {
 	return configdef.WithAdvice(err, configdef.Advice{
 		Connector: ", or set " + Evolution + "=evolve",

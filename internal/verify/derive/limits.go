@@ -16,7 +16,7 @@ type Limits struct {
 	Unchecked []string
 	// Doubt names a skipped step that may cause any difference, and says why it is skipped.
 	Doubt string
-	// StartFailed means that the step of Doubt should have run. The next comparison may be able to run it.
+	// StartFailed means that Doubt names a step that has failed to start. A later comparison may be able to run it.
 	StartFailed bool
 	// Function names a skipped function, or is empty. Effect sums up all such functions.
 	Function string
