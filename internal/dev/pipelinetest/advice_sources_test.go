@@ -117,7 +117,7 @@ var sourceAdviceCases = map[string]adviceCase{
 			}
 			r.await("the metric of the slot", func() bool { return r.metric("millrace_task_slot_retained_bytes") > 40<<20 })
 		},
-		advice: "Let the source run again", follow: func(r adviceRun) { r.applyWith("", stepOnW) },
+		advice: "solve its other problems", follow: func(r adviceRun) { r.applyWith("", stepOnW) },
 	},
 	"open transaction before the start": {
 		code: connectors.CodeSnapshotWaits, advice: "end the transactions",

@@ -54,7 +54,7 @@ func (l *logWatch) check(ctx context.Context, o status.Observation, b *live.Boar
 		for _, f := range log.findings {
 			warnings = append(warnings, wording.NewWording(o.Spec, m).WordProblem(api.PipelineProblem{
 				Severity: api.SeverityWarning, Code: string(f.Code), Part: m.Part, Message: f.Message,
-				Fix: strings.TrimSpace("Let the source run again: " + o.ResumeCommand() + "\n" + f.Fix),
+				Fix: strings.TrimSpace(restartAdvice(o, m) + "\n" + f.Fix),
 			}, f.Mentions))
 		}
 	}
@@ -68,6 +68,14 @@ func (l *logWatch) check(ctx context.Context, o status.Observation, b *live.Boar
 	b.SetWarnings(live.LogChore, warnings)
 	b.SetRetained(retained)
 	return failures
+}
+
+// restartAdvice says how to make a source read its log again. Resuming helps only a paused or stopped source.
+func restartAdvice(o status.Observation, source stored.Member) string {
+	if source.State == stored.Running {
+		return "Let the source run again: solve its other problems in this status."
+	}
+	return "Let the source run again: " + o.ResumeCommand()
 }
 
 // unreadLog describes the log that a server keeps for a source.
