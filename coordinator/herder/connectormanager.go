@@ -331,8 +331,7 @@ func (cm *ConnectorManager) restarted(ctx context.Context, name string, task int
 			return ""
 		case u.s == nil || u.state == "RESTARTING" && time.Now().Before(starts):
 		case u.state == "FAILED" && u.s.RetryAtUnixMs == 0:
-			first, _, _ := strings.Cut(u.s.Trace, "\n")
-			return first
+			return fault.Gist(u.s.Trace)
 		default:
 			return ""
 		}

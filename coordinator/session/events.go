@@ -3,10 +3,10 @@ package session
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/coordinator/state"
+	"github.com/millrace/millrace/internal/api/fault"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
@@ -140,14 +140,14 @@ func (r *Registry) tell(worker string, old, now *clusterv1.UnitStatus) {
 
 // failure is the event of a failed unit.
 func failure(s *clusterv1.UnitStatus) (EventKind, string) {
-	first, _, _ := strings.Cut(s.Trace, "\n")
+	cause := fault.Gist(s.Trace)
 	if s.RetryAtUnixMs == 0 {
 		if s.Failure == "" && (s.MaxAttempts == 0 || s.Attempts < s.MaxAttempts) {
-			return EventQuarantined, first + " (a retry cannot help: fix the cause, then restart the task)"
+			return EventQuarantined, cause + " (a retry cannot help: fix the cause, then restart the task)"
 		}
-		return EventQuarantined, fmt.Sprintf("%s (%d times in a row: fix the cause, then restart the task)", first, s.Attempts)
+		return EventQuarantined, fmt.Sprintf("%s (%d times in a row: fix the cause, then restart the task)", cause, s.Attempts)
 	}
-	detail := fmt.Sprintf("%s; next attempt in %v", first,
+	detail := fmt.Sprintf("%s; next attempt in %v", cause,
 		max(0, time.Until(time.UnixMilli(s.RetryAtUnixMs))).Round(100*time.Millisecond))
 	switch s.Failure {
 	case "hang":

@@ -187,11 +187,6 @@ func (c *client) awaitRunning(cmd *cobra.Command, name string, old uint64, limit
 		"status %s", name, limit, shell.Word(name))
 }
 
-func firstLine(s string) string {
-	line, _, _ := strings.Cut(strings.TrimSpace(s), "\n")
-	return line
-}
-
 func listCommand(c *client) *cobra.Command {
 	return &cobra.Command{Use: "list", Short: "List connectors", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 		all, err := c.api().Expanded(cmd.Context())
@@ -254,7 +249,7 @@ func statusCommand(c *client) *cobra.Command {
 		return c.show(cmd, p, func(w io.Writer) {
 			say(w, "%s\t%s\t%s on %s\n", p.Name, p.Type, s.Connector.State, orDash(s.Connector.WorkerID))
 			if s.Connector.Trace != "" {
-				say(w, "  %s\n", firstLine(s.Connector.Trace))
+				say(w, "  %s\n", fault.Gist(s.Connector.Trace))
 			}
 			showDataProblems(w, problems, p)
 			showNotices(w, p)
@@ -269,7 +264,7 @@ func statusCommand(c *client) *cobra.Command {
 						t.Stalled.WaitsFor, ago(t.Stalled.LastRecordUnixMS))
 				}
 				if t.Retrying != "" {
-					say(w, "task %d: retrying: %s\n", t.ID, firstLine(t.Retrying))
+					say(w, "task %d: retrying: %s\n", t.ID, fault.Gist(t.Retrying))
 				}
 				if t.Error != "" {
 					say(w, "task %d: %s\n", t.ID, lines(t.Error, "  "))
@@ -389,7 +384,7 @@ func (c *client) showStatus(cmd *cobra.Command, s *api.ConnectorStatus) error {
 	return c.show(cmd, s, func(w io.Writer) {
 		say(w, "%s\t%s\t%s\n", s.Name, s.Type, s.Connector.State)
 		for _, t := range s.Tasks {
-			say(w, "  task %d\t%s\t%s\t%s\n", t.ID, t.State, t.WorkerID, firstLine(t.Trace))
+			say(w, "  task %d\t%s\t%s\t%s\n", t.ID, t.State, t.WorkerID, fault.Gist(t.Trace))
 		}
 	})
 }

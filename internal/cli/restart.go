@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 )
 
 // everyTask is --task's default.
@@ -88,7 +89,7 @@ func skipCommand(c *client) *cobra.Command {
 				for _, s := range list {
 					say(
 						w, "task %d skips record %s-%d@%d, which failed: %s\n", s.Task, s.Topic, s.Partition,
-						s.Offset, firstLine(s.Reason),
+						s.Offset, fault.Gist(s.Reason),
 					)
 				}
 			})

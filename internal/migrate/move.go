@@ -422,8 +422,7 @@ func (m *Migration) failed(ctx context.Context, c *api.Client, name string, s *a
 				continue
 			}
 		}
-		cause, _, _ := strings.Cut(strings.TrimSpace(t.Trace), "\n")
-		return fault.New(fault.Unavailable, "its task %d fails: %s", t.ID, cause)
+		return fault.New(fault.Unavailable, "its task %d fails: %s", t.ID, fault.Gist(t.Trace))
 	}
 	return nil
 }

@@ -175,7 +175,7 @@ func ready(s *api.ConnectorStatus, want string) verdict {
 		return verdict{status: metav1.ConditionFalse, reason: reason, message: fmt.Sprintf(text, args...)}
 	}
 	if s.Connector.State == "FAILED" {
-		return no("Failed", "%s", cmp.Or(gist(s.Connector.Trace), "the connector has failed"))
+		return no("Failed", "%s", cmp.Or(fault.Gist(s.Connector.Trace), "the connector has failed"))
 	}
 	running, failed, first := 0, 0, ""
 	for _, t := range s.Tasks {
@@ -184,7 +184,7 @@ func ready(s *api.ConnectorStatus, want string) verdict {
 			running++
 		case "FAILED":
 			failed++
-			first = cmp.Or(first, fmt.Sprintf("task %d: %s", t.ID, gist(t.Trace)))
+			first = cmp.Or(first, fmt.Sprintf("task %d: %s", t.ID, fault.Gist(t.Trace)))
 		}
 	}
 	switch {
@@ -192,7 +192,7 @@ func ready(s *api.ConnectorStatus, want string) verdict {
 		return no("TasksFailed", "%d of %d tasks have failed; %s", failed, len(s.Tasks), first)
 	case s.Connector.State != want:
 		return no("NotYet", "the connector is %s, not %s: %s", s.Connector.State, want,
-			cmp.Or(gist(s.Connector.Trace), "the cluster is applying the change"))
+			cmp.Or(fault.Gist(s.Connector.Trace), "the cluster is applying the change"))
 	case want != "RUNNING":
 		return verdict{status: metav1.ConditionTrue, reason: want[:1] + strings.ToLower(want[1:])}
 	case len(s.Tasks) == 0:
@@ -201,12 +201,6 @@ func ready(s *api.ConnectorStatus, want string) verdict {
 		return no("NotYet", "%d of %d tasks run", running, len(s.Tasks))
 	}
 	return verdict{status: metav1.ConditionTrue, reason: "Running"}
-}
-
-// gist is the first line of a trace.
-func gist(trace string) string {
-	first, _, _ := strings.Cut(strings.TrimSpace(trace), "\n")
-	return first
 }
 
 // requests carries out what annotations ask for. One that is refused is taken off, too: it must not wait for a day when

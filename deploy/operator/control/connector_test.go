@@ -398,10 +398,10 @@ func TestFailedTaskAndRestart(t *testing.T) {
 	p.create(c)
 	message := p.until(c, v1alpha1.Ready, metav1.ConditionFalse, "TasksFailed")
 	s, err := node.Status(t.Context(), c.Target())
-	if err != nil || len(s.Tasks) != 1 || gist(s.Tasks[0].Trace) == "" {
+	if err != nil || len(s.Tasks) != 1 || fault.Gist(s.Tasks[0].Trace) == "" {
 		t.Fatalf("REST says %+v, %v", s, err)
 	}
-	mention(t, message, gist(s.Tasks[0].Trace))
+	mention(t, message, fault.Gist(s.Tasks[0].Trace))
 	if got := p.health(c); got != status.InProgressStatus {
 		t.Errorf("kstatus says %s of failed tasks", got)
 	}

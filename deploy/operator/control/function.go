@@ -118,7 +118,7 @@ func works(have *api.Function, deployed string) verdict {
 		if t.Error != "" {
 			failed++
 			if first == "" {
-				first = fmt.Sprintf("%s-%d: %s", t.Connector, t.Task, gist(t.Error))
+				first = fmt.Sprintf("%s-%d: %s", t.Connector, t.Task, fault.Gist(t.Error))
 			}
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -177,9 +176,8 @@ func (c Connector) judgeState(u Unit) []Problem {
 		}
 		p.Fix = "Check that system for outages, locks and overload; see " + c.advisor().LogsCommand()
 	case progress.GetRetrying() != "":
-		cause, _, _ := strings.Cut(progress.Retrying, "\n")
 		p = Problem{Kind: Retrying, Code: connectors.CodeTaskRetrying, Severity: Warning}
-		p.Message, p.Mentions = "retries an operation: "+cause, MentionsOf(progress.RetryingMentions)
+		p.Message, p.Mentions = "retries an operation: "+fault.Gist(progress.Retrying), MentionsOf(progress.RetryingMentions)
 		p.Fix = "Fix the cause; the task continues by itself."
 		if c.Pipeline != "" {
 			p.Fix = "Fix the cause; the pipeline continues by itself."

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
@@ -42,8 +41,7 @@ func (c *Cluster) halted(ctx context.Context, name string) string {
 	}
 	for _, t := range p.Tasks {
 		if t.State == "FAILED" && t.RetryAtUnixMS == 0 {
-			cause, _, _ := strings.Cut(t.Error, "\n")
-			return fmt.Sprintf("FAILED (task %d: %s)", t.ID, cause)
+			return fmt.Sprintf("FAILED (task %d: %s)", t.ID, fault.Gist(t.Error))
 		}
 	}
 	return ""
