@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,17 +19,12 @@ import (
 // build builds --dir for the cluster's workers. It adds the settings that start the result, unless the user has set
 // them.
 func (d *deployment) build(cmd *cobra.Command, c *client, settings map[string]string) ([]byte, error) {
-	cluster, err := c.api().Cluster(cmd.Context())
+	workers, err := awaitWorkers(cmd, c)
 	if err != nil {
 		return nil, err
 	}
 	o := bundle.Options{Dir: d.dir, Handler: d.handler, SDKs: sdk.Files, Log: cmd.ErrOrStderr(), Reinstall: d.reinstall}
-	o.Cache = dependencyCache()
-	for _, n := range cluster.Nodes {
-		if n.Worker && n.Alive {
-			o.Workers = append(o.Workers, n.Labels)
-		}
-	}
+	o.Cache, o.Workers = dependencyCache(), workers
 	var code bytes.Buffer
 	needed, err := bundle.Build(cmd.Context(), &code, o)
 	if err != nil {
@@ -40,6 +36,35 @@ func (d *deployment) build(cmd *cobra.Command, c *client, settings map[string]st
 		}
 	}
 	return code.Bytes(), nil
+}
+
+// workerWait limits the wait for a first worker. A node answers requests before its own worker has connected.
+const workerWait = 10 * time.Second
+
+// awaitWorkers returns the labels of each live worker, as soon as there is one.
+func awaitWorkers(cmd *cobra.Command, c *client) ([]map[string]string, error) {
+	deadline := time.Now().Add(workerWait)
+	for attempt := 0; time.Now().Before(deadline); attempt++ {
+		cluster, err := c.api().Cluster(cmd.Context())
+		if err != nil {
+			return nil, err
+		}
+		var workers []map[string]string
+		for _, n := range cluster.Nodes {
+			if n.Worker && n.Alive {
+				workers = append(workers, n.Labels)
+			}
+		}
+		if len(workers) > 0 {
+			return workers, nil
+		}
+		if attempt == 0 {
+			fmt.Fprintln(cmd.ErrOrStderr(), "waiting for a worker")
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+	return nil, fault.New(fault.Unavailable, "the cluster has no live worker to build the function for: "+
+		"start a node with the role worker, or see millrace cluster status")
 }
 
 // pack returns --dir as it is.

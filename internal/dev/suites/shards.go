@@ -308,7 +308,7 @@ var pipelineShards = []suite{
 	{
 		name: "functions", subject: "functions: versions, scaling, slow steps and repeated calls",
 		tests: selection{
-			systest: "TestFunctionChainThroughKill TestFunctionShadow TestFunctionReplay",
+			systest: "TestFunctionChainThroughKill TestFunctionShadow TestFunctionReplay TestDeployAwaitsWorker",
 			pipelinetest: `
 				TestFunctionsAndEvents TestFunctionOnFleet TestFunctionTargetBacklog TestSlowStep TestRepeatedCalls
 				TestPlannedCallsAreTheRealOnes TestQueuedChangesArrive TestParkedRowsOfFunctionTarget
