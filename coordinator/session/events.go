@@ -145,7 +145,8 @@ func failure(s *clusterv1.UnitStatus) (EventKind, string) {
 		if s.Failure == "" && (s.MaxAttempts == 0 || s.Attempts < s.MaxAttempts) {
 			return EventQuarantined, cause + " (a retry cannot help: fix the cause, then restart the task)"
 		}
-		return EventQuarantined, fmt.Sprintf("%s (%d times in a row: fix the cause, then restart the task)", cause, s.Attempts)
+		return EventQuarantined, fmt.Sprintf("%s (%d times in a row: fix the cause, then restart the task)",
+			cause, s.Attempts)
 	}
 	detail := fmt.Sprintf("%s; next attempt in %v", cause,
 		max(0, time.Until(time.UnixMilli(s.RetryAtUnixMs))).Round(100*time.Millisecond))

@@ -21,7 +21,9 @@ func TestGist(t *testing.T) {
 func TestGistFindsCauseOfCrash(t *testing.T) {
 	t.Parallel()
 	for runtime, crash := range map[string]struct{ before, cause, after string }{
-		"Python": {"Traceback (most recent call last):\n    import x\n", "ModuleNotFoundError: No module named 'x'", ""},
+		"Python": {
+			"Traceback (most recent call last):\n    import x\n", "ModuleNotFoundError: No module named 'x'", "",
+		},
 		"Node.js": {
 			"  throw new ERR_MODULE_NOT_FOUND(packageName, fileURLToPath(base), null);\n        ^\n\n",
 			"Error [ERR_MODULE_NOT_FOUND]: Cannot find package 'x'",

@@ -177,7 +177,8 @@ func (c Connector) judgeState(u Unit) []Problem {
 		p.Fix = "Check that system for outages, locks and overload; see " + c.advisor().LogsCommand()
 	case progress.GetRetrying() != "":
 		p = Problem{Kind: Retrying, Code: connectors.CodeTaskRetrying, Severity: Warning}
-		p.Message, p.Mentions = "retries an operation: "+fault.Gist(progress.Retrying), MentionsOf(progress.RetryingMentions)
+		p.Message = "retries an operation: " + fault.Gist(progress.Retrying)
+		p.Mentions = MentionsOf(progress.RetryingMentions)
 		p.Fix = "Fix the cause; the task continues by itself."
 		if c.Pipeline != "" {
 			p.Fix = "Fix the cause; the pipeline continues by itself."

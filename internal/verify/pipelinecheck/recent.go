@@ -287,7 +287,7 @@ func (k *keyRound) compare(ctx context.Context, p *pair, reads verify.SourceRead
 		plan = r.planColumns(ctx, p, p.id.table)
 	}
 	switch {
-	case plan.limits.StartFailed: // Omitted would pause the checks for minutes, even after a rollback
+	case plan.limits.StartFailed: // control.Omitted would pause the checks for minutes, even after a rollback
 		o.Verdict, o.Check.LeftToSweep = control.Failed, found.Reason
 	case plan.doubt != "":
 		o.Verdict, o.Check.LeftToSweep = control.Omitted, found.Reason
