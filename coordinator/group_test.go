@@ -386,7 +386,7 @@ func TestRemovedUnheard(t *testing.T) {
 		}
 		return nil
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := testkit.Context(t, 10*time.Second)
 	defer cancel()
 	if err := l.Remove(ctx, left.opts.NodeID); err != nil {
 		t.Fatal(err)
@@ -529,7 +529,7 @@ func TestRestore(t *testing.T) {
 	if l.raft.LastIndex() >= epoch {
 		t.Fatalf("the fresh cluster's log is at %d already: the test shows nothing", l.raft.LastIndex())
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := testkit.Context(t, 10*time.Second)
 	defer cancel()
 	if err := l.Restore(ctx, img); err != nil {
 		t.Fatal(err)

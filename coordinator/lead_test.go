@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"context"
 	"errors"
 	"testing"
 	"time"
@@ -26,7 +25,7 @@ func TestLeadershipLostAsItBegins(t *testing.T) {
 		<-release
 	})
 	<-held // it can't finish beginning
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := testkit.Context(t, 10*time.Second)
 	defer cancel()
 	for _, hop := range [][2]*member{{l, next}, {next, l}} {
 		if err := hop[0].raft.Transfer(ctx, hop[1].opts.NodeID); err != nil {
@@ -60,7 +59,7 @@ func TestLeadershipBeginsAnew(t *testing.T) {
 		return true
 	})
 	<-held // it can't begin
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := testkit.Context(t, 10*time.Second)
 	defer cancel()
 	if err := l.raft.Transfer(ctx, next.opts.NodeID); err != nil {
 		close(release)

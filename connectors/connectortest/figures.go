@@ -143,7 +143,7 @@ func (s Source) measure(t *testing.T, long time.Duration) {
 		t.Fatal(err)
 	}
 	defer task.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := testkit.Context(t, time.Minute)
 	defer cancel()
 	if s.Live {
 		ctx, cancel = context.WithTimeout(t.Context(), long)

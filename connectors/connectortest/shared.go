@@ -1,7 +1,6 @@
 package connectortest
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 // Wrong is a config that must be refused.
@@ -29,7 +29,7 @@ type Wrong struct {
 func checkConfigs(t *testing.T, class string, good map[string]string, wrong []Wrong, open func(config map[string]string) error) {
 	t.Helper()
 	p, _ := connectors.Lookup(class)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := testkit.Context(t, time.Minute)
 	defer cancel()
 	for _, w := range wrong {
 		config := maps.Clone(good)

@@ -459,7 +459,7 @@ func (s Source) testTopics(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = task.Close() }()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := testkit.Context(t, 30*time.Second)
 	defer cancel()
 	w.write(t, 5, "")
 	seen := map[string]bool{}
@@ -654,7 +654,7 @@ func (s Source) testLeaks(t *testing.T) {
 				return
 			}
 			if state == "polled" && !s.Pushed {
-				ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+				ctx, cancel := testkit.Context(t, 30*time.Second)
 				defer cancel()
 				if _, err := task.Poll(ctx); err != nil {
 					t.Error(err)

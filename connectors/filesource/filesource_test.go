@@ -99,7 +99,7 @@ func opened(t testing.TB, k *topic, config ...string) *source {
 // until polls and commits until done says so.
 func until(t testing.TB, s *source, k *topic, done func() bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := testkit.Context(t, 30*time.Second)
 	defer cancel()
 	for !done() {
 		b, err := s.Poll(ctx)

@@ -2,7 +2,6 @@ package filesource
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"maps"
 	"os"
@@ -13,13 +12,14 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/format/versioned"
 )
 
 // drained returns the number of records before the answer to a Drain.
 func drained(t *testing.T, s *source, k *topic) int {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := testkit.Context(t, time.Minute)
 	defer cancel()
 	before := len(k.values)
 	for s.Drain(); ; {

@@ -584,7 +584,7 @@ func TestHistoryLost(t *testing.T) {
 // What is wrong with the server or the config is said before anything is read.
 func TestRefusals(t *testing.T) {
 	srv := testkit.MongoDB(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := testkit.Context(t, 20*time.Second)
 	defer cancel()
 	nobody := testkit.FreePort(t)
 	for name, c := range map[string]struct {

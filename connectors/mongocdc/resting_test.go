@@ -42,7 +42,7 @@ func TestOplogEntryEndsTheWait(t *testing.T) {
 	t.Parallel()
 	srv := testkit.MongoDB(t)
 	db, neighbour := srv.Database(t), srv.Database(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := testkit.Context(t, time.Minute)
 	defer cancel()
 	set, _ := parseSettings(config(srv, db.Name(), "oplog"))
 	set.await = time.Hour

@@ -1,7 +1,6 @@
 package mysqlcdc
 
 import (
-	"context"
 	"io"
 	"net"
 	"sync"
@@ -91,7 +90,7 @@ func TestBacklog(t *testing.T) {
 	until(t, task, func(s step) bool { return len(s.events) > 0 })
 	ask := func() bool {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := testkit.Context(t, 10*time.Second)
 		defer cancel()
 		more, err := task.Backlog(ctx)
 		if err != nil {

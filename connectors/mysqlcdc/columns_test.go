@@ -1,7 +1,6 @@
 package mysqlcdc
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -192,7 +191,7 @@ func TestColumnAddedInSnapshot(t *testing.T) {
 		_ = task.Close()
 		run("ALTER TABLE a ADD v INT DEFAULT 5")
 		task = open(t, cfg, steps[len(steps)-1].offset)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := testkit.Context(t, time.Minute)
 		defer cancel()
 		for {
 			b, err := task.Poll(ctx)

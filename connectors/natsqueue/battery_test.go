@@ -191,7 +191,7 @@ func TestUnreadBelowOffset(t *testing.T) {
 		}
 		var got []string
 		for len(got) < len(want) {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			ctx, cancel := testkit.Context(t, time.Minute)
 			b, err := s.Poll(ctx)
 			cancel()
 			if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/sijms/go-ora/v2/network"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 // What Oracle's documentation says of its log, and users of other connectors have met there. No
@@ -172,7 +173,7 @@ func TestListenerWithoutService(t *testing.T) {
 	}()
 	s := settingsOf(t)
 	s.host, s.port = "127.0.0.1", l.Addr().(*net.TCPAddr).Port
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := testkit.Context(t, 20*time.Second)
 	defer cancel()
 	_, err = connect(ctx, s)
 	if !connectors.IsRetriable(err) || !strings.Contains(err.Error(), `does not know the service "ORCL"`) {

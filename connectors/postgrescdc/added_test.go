@@ -1,7 +1,6 @@
 package postgrescdc
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,7 +24,7 @@ func TestAddedColumn(t *testing.T) {
 	task := open(t, config(srv, name, "snapshot.mode", "no_data"), nil)
 	run(`ALTER TABLE a ADD active boolean NOT NULL DEFAULT true, ADD note text DEFAULT 'it''s {,}', ADD list int[] DEFAULT '{1,2}', ADD none int`,
 		"ALTER TABLE a ALTER note SET DEFAULT 'later'", "INSERT INTO a (id) VALUES (1)")
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := testkit.Context(t, time.Minute)
 	defer cancel()
 	for {
 		b, err := task.Poll(ctx)
@@ -93,7 +92,7 @@ func TestColumnAddedInSnapshot(t *testing.T) {
 	_ = task.Close()
 	run("ALTER TABLE a ADD v INT DEFAULT 5")
 	task = open(t, cfg, steps[len(steps)-1].offset)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := testkit.Context(t, time.Minute)
 	defer cancel()
 	for {
 		b, err := task.Poll(ctx)

@@ -270,7 +270,7 @@ func TestBigTransaction(t *testing.T) {
 	var peak uint64
 	rows, bytes, within := 0, 0, 0
 	for done := false; !done; {
-		ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
+		ctx, cancel := testkit.Context(t, 60*time.Second)
 		b, err := task.Poll(ctx)
 		cancel()
 		if err != nil {

@@ -91,7 +91,7 @@ type step struct {
 func tryOpen(t *testing.T, cfg map[string]string, offset map[string]any) (*source, error) {
 	t.Helper()
 	task := &source{}
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := testkit.Context(t, 30*time.Second)
 	defer cancel()
 	err := task.Open(ctx, connectors.SourceContext{
 		TaskContext: connectors.TaskContext{Connector: "c", Config: cfg, Logger: testkit.Logger(t), Report: func(map[string]string) {}},
@@ -285,7 +285,7 @@ func readCanal(t *testing.T, task *source, n int) (out []*record.ChangeEvent) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := testkit.Context(t, time.Minute)
 	defer cancel()
 	for len(out) < n {
 		b, err := task.Poll(ctx)

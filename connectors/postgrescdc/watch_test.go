@@ -87,7 +87,7 @@ func (r *replica) settle() {
 }
 
 func (r *replica) trySettle() error {
-	ctx, cancel := context.WithTimeout(r.t.Context(), time.Until(testkit.Deadline(time.Minute)))
+	ctx, cancel := testkit.Context(r.t, time.Minute)
 	defer cancel()
 	st := r.task.stream
 	polling, stop := context.WithCancel(ctx)

@@ -432,7 +432,7 @@ func TestOddMessages(t *testing.T) {
 	}
 	s := reopen(t, map[string]string{queue.URL: "amqp://" + addr, Queue: name})
 	defer s.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := testkit.Context(t, 20*time.Second)
 	defer cancel()
 	var got []record.Record
 	for len(got) < 3 {

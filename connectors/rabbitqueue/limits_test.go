@@ -60,7 +60,7 @@ func TestDeliveryLimit(t *testing.T) {
 			}
 			for try, says := range tries {
 				s := reopen(t, map[string]string{queue.URL: "amqp://" + addr, Queue: name, Limit: strconv.Itoa(limit)})
-				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				ctx, cancel := testkit.Context(t, time.Minute)
 				b, err := s.Poll(ctx)
 				cancel()
 				_ = s.Close()

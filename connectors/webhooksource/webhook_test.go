@@ -413,7 +413,7 @@ func TestEachRequestOnce(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	w := &worker{}
 	s := start(t, w, AckTimeout, "200")
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := testkit.Context(t, time.Minute)
 	defer cancel()
 	var g sync.WaitGroup
 	var mu sync.Mutex

@@ -92,7 +92,7 @@ func (b *safeBuffer) Write(p []byte) (int, error) {
 // take waits until there is some text, and returns all up to it.
 func (b *safeBuffer) take(t *testing.T, want string) string {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := testkit.Deadline(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		b.mu.Lock()
 		before, _, found := strings.Cut(b.b.String(), want)
 		if found {

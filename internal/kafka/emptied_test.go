@@ -1,7 +1,6 @@
 package kafka_test
 
 import (
-	"context"
 	"encoding/binary"
 	"hash/crc32"
 	"testing"
@@ -10,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -45,7 +45,7 @@ func TestEmptiedBatches(t *testing.T) {
 		}}}}
 		return resp, nil, true
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := testkit.Context(t, 10*time.Second)
 	defer cancel()
 	tp := kafka.TopicPartition{Topic: "compacted"}
 	var got []int64

@@ -14,7 +14,7 @@ import (
 func TestGroupOffsetsOfBusyTasks(t *testing.T) {
 	t.Parallel()
 	c := kafka.Config{Brokers: []string{testkit.Kafka(t)}}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := testkit.Context(t, 20*time.Second)
 	defer cancel()
 	name, a := topic(t, c, 2)
 	group := testkit.UniqueName("busy")

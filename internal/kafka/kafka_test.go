@@ -81,7 +81,7 @@ func messages(topic string, from, n int) []kafka.Message {
 
 func readAll(t *testing.T, c kafka.Config, a *kafka.Admin, topic string) []kafka.Fetched {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := testkit.Context(t, 20*time.Second)
 	defer cancel()
 	var out []kafka.Fetched
 	if err := kafka.ReadToEnd(ctx, c, a, topic, nil, func(m kafka.Fetched) error { out = append(out, m); return nil }); err != nil {
@@ -239,7 +239,7 @@ func TestFencing(t *testing.T) {
 // A quiet topic is seen within milliseconds, and the lag of a committed reader reaches zero past control records.
 func TestConsumerLatencyAndLag(t *testing.T) {
 	brokers(t, func(t *testing.T, c kafka.Config) {
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		ctx, cancel := testkit.Context(t, 30*time.Second)
 		defer cancel()
 		name, _ := topic(t, c, 1)
 		p, err := kafka.NewProducer(ctx, c, "lat-"+name, kafka.ProducerOptions{})
@@ -686,7 +686,7 @@ func TestProduceToDeletedTopic(t *testing.T) {
 			}
 			t.Cleanup(b.Close)
 			c := kafka.Config{Brokers: []string{b.Addr()}}
-			ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
+			ctx, cancel := testkit.Context(t, 40*time.Second)
 			defer cancel()
 			name, a := topic(t, c, 1)
 			p, err := kafka.NewProducer(ctx, c, id, kafka.ProducerOptions{})

@@ -1,7 +1,6 @@
 package kafka_test
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -39,7 +38,7 @@ func TestQuota(t *testing.T) {
 	t.Parallel()
 	c := kafka.Config{Brokers: []string{testkit.Kafka(t)}}
 	name, a := topic(t, c, 1)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := testkit.Context(t, 3*time.Minute)
 	defer cancel()
 	// The broker averages over 10 s, so it answers 900 KiB with a pause of 20 s.
 	p, err := kafka.NewProducer(ctx, withQuota(t, c, 30<<10), "", kafka.ProducerOptions{Compression: "none"})

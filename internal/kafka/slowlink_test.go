@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -95,7 +96,7 @@ func pollFirst(ctx context.Context, c kafka.Config, topic string) ([]kafka.Fetch
 func TestSlowLink(t *testing.T) {
 	t.Parallel()
 	brokers(t, func(t *testing.T, c kafka.Config) {
-		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+		ctx, cancel := testkit.Context(t, 3*time.Minute)
 		defer cancel()
 		name, a := topic(t, c, 1)
 		if err := sendLarge(ctx, c, name); err != nil {

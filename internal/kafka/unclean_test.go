@@ -64,7 +64,7 @@ func (b lossBench) read(k *kafka.Consumer, topic string, offset int64) error {
 func TestUncleanElectionIsNoticed(t *testing.T) {
 	t.Parallel()
 	cluster := three.ForTest(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := testkit.Context(t, 5*time.Minute)
 	defer cancel()
 	b := lossBench{T: t, ctx: ctx, config: kafka.Config{Brokers: cluster.Addrs()}}
 	admin, err := kafka.NewAdmin(ctx, b.config)

@@ -111,7 +111,7 @@ func newBench(t *testing.T) bench {
 func (b bench) run(t *testing.T, task *counter, s runner.Settings) error {
 	t.Helper()
 	task.done = make(chan struct{})
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := testkit.Context(t, 30*time.Second)
 	defer cancel()
 	lease := runner.NewLease(runner.Faults{})
 	lease.Extend(lease.Term(), time.Now(), time.Hour)
@@ -147,7 +147,7 @@ func (b bench) read(t *testing.T, topic string) (out []string) {
 
 func (b bench) each(t *testing.T, topic string, f func(kafka.Fetched)) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := testkit.Context(t, 30*time.Second)
 	defer cancel()
 	a, err := kafka.NewAdmin(ctx, b.kafka)
 	if err != nil {

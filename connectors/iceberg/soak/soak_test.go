@@ -149,7 +149,7 @@ func (l *lab) startNodes() {
 		}
 	})
 	must(t, l.fleet.Group("node1", "node2", "node3"))
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := testkit.Context(t, 5*time.Minute)
 	defer cancel()
 	for _, n := range l.fleet.Nodes {
 		must(t, n.WaitReady(ctx))

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 // A goroutine may wait with the context of Outlive, as MySQL's look-up of a table does. It must not delay the error
@@ -18,7 +20,7 @@ func TestFailureEndsAllWaits(t *testing.T) {
 		func(context.Context) error { <-run.Done(); return run.Err() },
 		func(context.Context) error { return lost },
 	)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := testkit.Context(t, 30*time.Second)
 	defer cancel()
 	if _, err := task.Poll(ctx); !errors.Is(err, lost) {
 		t.Errorf("got %v, want %v", err, lost)

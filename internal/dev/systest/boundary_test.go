@@ -17,7 +17,7 @@ import (
 // where a transaction is larger than what would go together otherwise.
 func TestSourceTransactionsAreWhole(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	const rows = 500
 	broker := testkit.Kafka(t)

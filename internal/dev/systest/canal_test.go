@@ -33,7 +33,7 @@ func TestCanal(t *testing.T) {
 }
 
 func likeCanal(t *testing.T, kind string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	var server []string
 	if kind == "mysql" { // MariaDB logs statements by default
@@ -284,7 +284,7 @@ var unlikeCanal = []justification{
 // TestCanalRowsThroughSink: messages of several rows, with Canal's quirks, keep each row's order and lead a sink to an equal table.
 func TestCanalRowsThroughSink(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	srv := testkit.MariaDB(t)
 	db, name := testkit.Database(t, srv)

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,7 +14,7 @@ import (
 // once. One that fails records harms none of them, and is taken back by itself. Nothing is lost, doubled or out of its order.
 func TestFunctionCanary(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := testkit.Kafka(t)
 	f := group(ctx, t, on(broker), "n1", "n2", "n3")

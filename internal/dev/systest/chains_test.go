@@ -139,7 +139,7 @@ type chained map[string][]string
 // anew by -connect.
 func TestChains(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	input := filepath.Join(t.TempDir(), "lines.txt")
 	if err := os.WriteFile(input, []byte("7\n300\na;b c\n\n-1.5\n2024-02-29\ntrue\nÄ\n"), 0o644); err != nil {
@@ -196,7 +196,7 @@ func TestChains(t *testing.T) {
 	_, c := nodes(t, 1, "--brokers", broker)
 	run(c.Client)
 	var got chained
-	deadline := time.Now().Add(2 * time.Minute)
+	deadline := testkit.Deadline(2 * time.Minute)
 	for time.Now().Before(deadline) {
 		if got = chainedAt(ctx, t, broker, id); maps.EqualFunc(got, want, slices.Equal) {
 			return

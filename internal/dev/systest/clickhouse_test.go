@@ -27,7 +27,7 @@ func TestGuidePostgreSQLToClickHouse(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: takes half a minute, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	pg := testkit.PostgreSQL(t)
 	db, name := pg.Database(t)

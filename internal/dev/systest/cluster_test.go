@@ -183,7 +183,7 @@ func TestOperateCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: takes a minute, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	// A server of its own: where a log is long, such as that of the shared one, MariaDB looks for the place to go on from for seconds.
 	server, broker := testkit.Instance(t, "mariadb"), testkit.Kafka(t)
@@ -368,7 +368,7 @@ func TestRestoreIntoFreshCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: takes half a minute, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	server, broker := testkit.MariaDB(t), testkit.Kafka(t)
 	db, name := testkit.Database(t, server)

@@ -24,7 +24,7 @@ func TestCompose(t *testing.T) {
 	if base == "" {
 		t.Skip("SKIP: needs the containers of make test-compose")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	cluster := fleet.Cluster{Client: api.NewClient(base)}
 	wholeFleet(ctx, t, cluster)

@@ -173,7 +173,7 @@ func sourceMembers(id string, db testkit.Server) string {
 // fill makes the topic, with three records in its one partition.
 func fill(t *testing.T, broker, id string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	c := kafka.Config{Brokers: []string{broker}}
 	a, err := kafka.NewAdmin(ctx, c)

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -20,7 +19,7 @@ import (
 // The topic gets each change once and in order, without secrets, also if the leader dies before it could write it.
 func TestHistoryTopicSurvivesLeaders(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := testkit.Context(t, 3*time.Minute)
 	defer cancel()
 	must := func(err error) {
 		t.Helper()

@@ -26,7 +26,7 @@ func TestConsoleAtScale(t *testing.T) {
 	if !measures {
 		t.Parallel()
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	ctx, cancel := testkit.Context(t, 10*time.Minute)
 	defer cancel()
 	f, c := sickNodes(t, 1, on(embeddedBroker(t))...)
 	g, creating := errgroup.WithContext(ctx)

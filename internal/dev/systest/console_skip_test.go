@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,7 +16,7 @@ import (
 // connector skip keeps a dead letter only with --dead-letter, and the task continues either way.
 func TestSkipWithDeadLetter(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := testkit.Context(t, 3*time.Minute)
 	defer cancel()
 	_, c := nodes(t, 1, "--brokers", embeddedBroker(t))
 	data := t.TempDir()

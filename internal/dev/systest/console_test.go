@@ -22,7 +22,7 @@ func TestConsole(t *testing.T) {
 	const web = "../../console/web"
 	testkit.Program(t, "chromium")
 	testkit.Program(t, web+"/node_modules/.bin/esbuild")
-	ctx, cancel := context.WithTimeout(t.Context(), 14*time.Minute)
+	ctx, cancel := testkit.Context(t, 14*time.Minute)
 	defer cancel()
 	data, logins := t.TempDir(), ""
 	for user, role := range map[string]string{"alice": "admin", "rita": "read"} {

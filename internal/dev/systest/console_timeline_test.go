@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -22,7 +21,7 @@ import (
 // connector that is created again begins with an empty timeline.
 func TestTimelineSurvivesLeaders(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := testkit.Context(t, 3*time.Minute)
 	defer cancel()
 	must := func(err error) {
 		t.Helper()

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -17,7 +16,7 @@ func TestDeadLetters(t *testing.T) {
 	t.Parallel()
 	broker := embeddedBroker(t)
 	_, c := nodes(t, 1, "--brokers", broker)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	maria := testkit.MariaDB(t)
 	db, name := testkit.Database(t, maria)

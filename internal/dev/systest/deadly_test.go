@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -14,7 +13,7 @@ import (
 // goes on. A restart by hand gives it another chance.
 func TestDeadlyTask(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	f, c := sickNodes(t, 1, "--brokers", embeddedBroker(t))
 	create(

@@ -64,7 +64,7 @@ func (n debeziumNode) checkStop(ctx context.Context, t *testing.T, conn *sql.Con
 }
 
 func likeDebeziumPostgres(t *testing.T, node debeziumNode, variant, class string, justifications []justification) {
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	srv := testkit.PostgreSQL(t)
 	db, name := srv.Database(t)

@@ -97,7 +97,7 @@ func (n debeziumNode) system(ctx context.Context, t *testing.T, db string) syste
 func likeDebezium(
 	t *testing.T, node debeziumNode, srv testkit.Server, kind, variant, prefix string, justifications []justification,
 ) {
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	class := "io.debezium.connector.mysql.MySqlConnector"
 	if kind == "mariadb" {
@@ -165,7 +165,7 @@ func (s *system) compareWithStored(
 	t.Helper()
 	const ends = "PREFIX.transaction"
 	want := loadExpected(t, path)
-	for deadline := time.Now().Add(time.Minute); len(got[ends]) < len(want[ends]) && time.Now().Before(deadline); {
+	for deadline := testkit.Deadline(time.Minute); len(got[ends]) < len(want[ends]) && time.Now().Before(deadline); {
 		got = s.read(ctx, t, db)
 	}
 	compareTopics(t, want, got, on)

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"strconv"
 	"testing"
@@ -17,7 +16,7 @@ func TestGuideElasticsearch(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: needs servers, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := testkit.Context(t, 3*time.Minute)
 	defer cancel()
 	server, search := testkit.MySQL(t), testkit.Search(t, "opensearch")
 	db, name := testkit.Database(t, server)

@@ -202,7 +202,7 @@ func TestBrokerAway(t *testing.T) {
 		t.Skip("SKIP: takes half a minute, which -short leaves out")
 	}
 	t.Parallel() // it waits more than it works
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	maria := testkit.MariaDB(t)
 	db, name := testkit.Database(t, maria)
@@ -290,7 +290,7 @@ func TestFullDisk(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = exec.Command("umount", "-l", dir).Run() })
 	broker := embeddedBroker(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	maria := testkit.MariaDB(t)
 	db, name := testkit.Database(t, maria)

@@ -231,7 +231,7 @@ func TestLeaderKilledTasksGoOn(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: kills real processes, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	ctx, cancel := testkit.Context(t, 10*time.Minute)
 	defer cancel()
 	broker := memoryBroker(t)
 	f, c := sickNodes(t, 3, on(broker)...)
@@ -318,7 +318,7 @@ func TestStoppedWorkerWritesNothing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: stops real processes, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := memoryBroker(t)
 	f, c := sickNodes(t, 3, on(broker)...)

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,7 +17,7 @@ import (
 // Files in, files out, through the real binary: each row once while the node is killed, finished files are gone, and a line that can't be read is in the dead letter queue.
 func TestFiles(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	in, out := t.TempDir(), t.TempDir()
 	const each, files = 2000, 6

@@ -25,7 +25,7 @@ import (
 // and into files, while a worker dies. The database computes the expected rows.
 func TestFunctionChainThroughKill(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	python, server, broker := testkit.PythonWith(t, "grpc"), testkit.MariaDB(t), embeddedBroker(t)
 	sdk, err := filepath.Abs("../../../sdk/python")

@@ -182,7 +182,7 @@ func readStamped(ctx context.Context, t *testing.T, broker, topic string) (map[s
 // order; one that does not start or refuses its settings leaves the one before at work, and says why. The death of a node changes none of that.
 func TestFunctionVersions(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := testkit.Kafka(t)
 	f := group(ctx, t, on(broker), "n1", "n2", "n3")
@@ -315,7 +315,7 @@ func passed(ctx context.Context, t *testing.T, c fleet.Cluster, name string, n u
 // What is wrong is refused whole, with its key, and what is uploaded in part is nowhere. REST answers as /openapi.json says, on any node.
 func TestFunctionRefusals(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	f, c := nodes(t, 2, on(embeddedBroker(t))...)
 	d := readDescription(t, c)
@@ -415,7 +415,7 @@ func TestFunctionRefusals(t *testing.T) {
 // over when enough is compared and the difference is accepted; by rule a version takes over by itself.
 func TestFunctionShadow(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := testkit.Kafka(t)
 	f, c := nodes(t, 1, on(broker)...)
@@ -530,7 +530,7 @@ func TestFunctionShadow(t *testing.T) {
 // A version runs over what a topic holds: into another topic, or beside another version, with the records in which they differ named by field.
 func TestFunctionReplay(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := embeddedBroker(t)
 	f, c := nodes(t, 1, on(broker)...)

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -22,7 +21,7 @@ var fileBlock = regexp.MustCompile("(?ms)^```go\n// (\\S+)\n(.*?)^```$")
 // copy a log while their node is killed.
 func TestGoConnectorGuide(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	ctx, cancel := testkit.Context(t, 8*time.Minute)
 	defer cancel()
 	dir := t.TempDir()
 	write := func(name, text string) {

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,7 +16,7 @@ import (
 // A sink whose consumer group is in use elsewhere, as where the connector still runs at Kafka Connect, says so and writes nothing; it begins when the group is free.
 func TestGroupInUseElsewhere(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker, topic, name := testkit.Kafka(t), testkit.UniqueName("numbers"), testkit.UniqueName("sink")
 	produceNumbers(ctx, t, broker, topic, 0, 3)

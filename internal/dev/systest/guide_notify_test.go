@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -24,7 +23,7 @@ func TestGuideNotificationsAndAudit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: takes half a minute, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	server, box, dir := testkit.MySQL(t), mailbox.Start(t, false), t.TempDir()
 	db, name := testkit.Database(t, server)

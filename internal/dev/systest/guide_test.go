@@ -93,7 +93,7 @@ func TestGuideMySQLToPostgreSQL(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: takes half a minute, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	server, pg := testkit.MySQL(t), testkit.PostgreSQL(t)
 	db, name := testkit.Database(t, server)

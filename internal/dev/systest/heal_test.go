@@ -25,7 +25,7 @@ func TestSickConnectorsContained(t *testing.T) {
 		t.Skip("SKIP: takes half a minute, which -short leaves out")
 	}
 	const rate = 400
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	_, c := sickNodes(t, 1, "--brokers", embeddedBroker(t))
 	create(ctx, t, c, "steady", map[string]string{"connector.class": "chaos-source", "max.records.per.second": fmt.Sprint(rate)})
@@ -81,7 +81,7 @@ func TestSickConnectorsContained(t *testing.T) {
 // A task that fails again and again on one worker is tried by another; the log of events says so.
 func TestSickTaskMoves(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	_, c := sickNodes(t, 2, "--brokers", embeddedBroker(t))
 	config := map[string]string{"connector.class": "chaos-source", "max.records.per.second": "100", "restart.backoff.ms": "500", "restart.move.after": "2"}
@@ -118,7 +118,7 @@ func TestSickTaskMoves(t *testing.T) {
 // The lowest rung: a sink whose put fails but may pass is tried again in place for errors.retry.timeout, visibly, and only then restarted.
 func TestRetriesInPlace(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := embeddedBroker(t)
 	_, c := sickNodes(t, 1, "--brokers", broker)
@@ -145,7 +145,7 @@ func TestRetriesInPlace(t *testing.T) {
 // RUNNING. The broker is frozen, then a target's table is locked.
 func TestStalled(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	f := &fleet.Fleet{Bin: bin, Dir: t.TempDir()}
 	t.Cleanup(f.Close)
@@ -293,7 +293,7 @@ func millrace(ctx context.Context, t *testing.T, c fleet.Cluster, args ...string
 // table is mended they are replayed from there.
 func TestPoisonRows(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := embeddedBroker(t)
 	_, c := nodes(t, 1, "--brokers", broker)
@@ -405,7 +405,7 @@ func partitionOf(ctx context.Context, t *testing.T, c fleet.Cluster, origin int6
 // I5: a source's record that can't be converted goes to the dead letter queue, within the transaction that holds the others.
 func TestSourceDeadLetters(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	_, c := sickNodes(t, 1, "--brokers", embeddedBroker(t))
 	config := map[string]string{"connector.class": "chaos-source", "chaos.mode": "mixed"}

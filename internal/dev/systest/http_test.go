@@ -101,7 +101,7 @@ func TestHTTPSinkThroughKills(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: takes half a minute, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	r := &httpReceiver{secret: "hush", rng: rand.New(rand.NewPCG(1, 2)), applied: map[string]string{}, byKey: map[string][]int64{}}
 	srv := httptest.NewServer(r)
@@ -188,7 +188,7 @@ func TestHTTPSinkThroughKills(t *testing.T) {
 // A call of the sink that is long because it is many requests is no hang (task.hang.timeout.ms), and linger.ms has records that trickle in go
 // together.
 func TestHTTPSinkPace(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	var mu sync.Mutex
 	sizes := map[string][]int{} // of requests, by topic

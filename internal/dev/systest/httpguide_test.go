@@ -29,7 +29,7 @@ import (
 // it cannot read is a dead letter with its words, and a repeated webhook is written once.
 func TestHTTPGuide(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	const poison = 333
 	var orders atomic.Int64

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -30,7 +29,7 @@ for row in sorted(c.execute(sys.argv[1]).fetchall()):
 // node is killed: the lake has what the database has.
 func TestGuideIceberg(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	ctx, cancel := testkit.Context(t, 8*time.Minute)
 	defer cancel()
 	dir, lake := t.TempDir(), t.TempDir()
 	build := exec.CommandContext(ctx, "go", "build", "-o", filepath.Join(dir, "millrace-iceberg"), ".")

@@ -24,7 +24,7 @@ import (
 // the versions, and what the function fails is a dead letter.
 func TestFunctionInSink(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := testkit.Kafka(t)
 	f := group(ctx, t, on(broker), "n1", "n2", "n3")
@@ -137,7 +137,7 @@ func numbersIn(dir string) (out []int, err error) {
 // A source's events go through a function and come out once each, though the worker dies; a mapping in a source sees what is written.
 func TestFunctionInSource(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	server, broker := testkit.MariaDB(t), testkit.Kafka(t)
 	db, name := testkit.Database(t, server)

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"crypto/tls"
 	"fmt"
 	"os"
@@ -27,7 +26,7 @@ func TestBrokersWithLogin(t *testing.T) {
 	broker := securedBroker(t, files)
 	server := testkit.MariaDB(t)
 	db, name := testkit.Database(t, server)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	if _, err := shop.Create(ctx, db, 100); err != nil {
 		t.Fatal(err)

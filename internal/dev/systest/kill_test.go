@@ -44,7 +44,7 @@ func TestExactlyOnceThroughKillsOnKafka(t *testing.T) {
 }
 
 func throughKills(t *testing.T, server testkit.Server, broker string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	db, name := testkit.Database(t, server)
 	copyDB, copyName := testkit.Database(t, server)

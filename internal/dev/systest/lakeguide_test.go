@@ -30,7 +30,7 @@ func TestGuideMongoDBToParquet(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: takes half a minute, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	python := filepath.Join(filepath.Dir(testkit.Program(t, "fastavro")), "python3") // of the environment that has DuckDB too
 	srv := testkit.MongoDB(t)

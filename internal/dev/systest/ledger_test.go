@@ -20,7 +20,7 @@ import (
 // deletes from it, and both are named: by the cluster's auditor and on the command line.
 func TestLedger(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := testkit.Kafka(t)
 	f, cluster := sickNodes(t, 3, on(broker)...)

@@ -2,7 +2,6 @@ package systest
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"io"
 	"net"
@@ -56,7 +55,7 @@ func TestThousandConnectors(t *testing.T) {
 	if rate < 200 && each > 2*time.Second/200 {
 		t.Errorf("%.0f creates a second, want 200; each takes %v of processor time", rate, each)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	testkit.Eventually(t, 2*time.Minute, "all of them are paused, with their task", func() error {
 		all, err := c.Expanded(ctx)

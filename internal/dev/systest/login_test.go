@@ -22,7 +22,7 @@ import (
 // Who may use REST is the same at each node: a request that is passed on, or for which other nodes are asked, has its login with it.
 func TestLogins(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	alice, err := login.UserLine("alice", "admin", "wonder")
 	if err != nil {

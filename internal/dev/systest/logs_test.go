@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,7 +19,7 @@ import (
 // A connector's log lines are had from any node, whichever node wrote them; what a reference resolves to is in none of them.
 func TestConnectorLogs(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	const secret = "hunter2"
 	f, c := sickNodesWithEnv(t, []string{"LOGS_SECRET=" + secret}, 1, "--brokers", embeddedBroker(t))
@@ -86,7 +85,7 @@ func TestConnectorLogs(t *testing.T) {
 // With --follow a connector's lines come as they are written, each once, over a restart of the node, until the connector is gone.
 func TestFollowLogs(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	f, c := nodes(t, 1, "--brokers", embeddedBroker(t))
 	create(ctx, t, c, "shop", map[string]string{"connector.class": "file", "topics": "none", "file.path": t.TempDir()})

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -18,7 +17,7 @@ import (
 // way out that it names works.
 func TestLostOffsets(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker, file := embeddedBroker(t), filepath.Join(t.TempDir(), "in")
 	f, c := nodes(t, 1, "--brokers", broker)

@@ -94,7 +94,7 @@ func TestManual(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: needs servers, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	ctx, cancel := testkit.Context(t, 10*time.Minute)
 	defer cancel()
 	r := prepare(ctx, t)
 	pages, err := filepath.Glob("../../../docs/guides/*.md")

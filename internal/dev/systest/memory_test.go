@@ -94,7 +94,7 @@ func TestBigTransaction(t *testing.T) {
 }
 
 func bigTransaction(t *testing.T, server testkit.Server, size int, setup string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	ctx, cancel := testkit.Context(t, 10*time.Minute)
 	defer cancel()
 	const width, step = 1000, 8192
 	rows := size / width / step * step
@@ -199,7 +199,7 @@ func TestBigValue(t *testing.T) {
 		{"refused", "1048588", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+			ctx, cancel := testkit.Context(t, 6*time.Minute)
 			defer cancel()
 			const size = 64 << 20
 			db, name := testkit.Database(t, server)

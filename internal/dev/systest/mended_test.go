@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -16,7 +15,7 @@ import (
 // stopped and resumed plans its tasks anew.
 func TestMendedConfig(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	f, c := nodes(t, 1, "--brokers", embeddedBroker(t))
 	dir := t.TempDir()

@@ -27,7 +27,7 @@ func TestMetrics(t *testing.T) {
 	const rows = 500
 	server := testkit.MariaDB(t)
 	db, name := testkit.Database(t, server)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	if _, err := shop.Create(ctx, db, rows); err != nil {
 		t.Fatal(err)

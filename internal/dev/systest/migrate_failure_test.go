@@ -70,7 +70,7 @@ func (p *proxy) after(method, suffix string) {
 func TestMigrateBreaksOff(t *testing.T) {
 	t.Parallel()
 	connectURL := testkit.NeedConnect(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	srv := testkit.MySQL(t)
 	db, name := testkit.Database(t, srv)

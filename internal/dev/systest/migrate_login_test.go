@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"log/slog"
@@ -27,7 +26,7 @@ func TestMigrateLogin(t *testing.T) {
 	const password = "s3cret-there"
 	testkit.NeedConnect(t) // or skip
 	plain := testkit.ConnectWithLogin(t, "mover", password)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	there := api.NewClient(plain)
 	there.User, there.Password = "mover", password

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -18,7 +17,7 @@ import (
 // of Kafka Connect's workers. The sink inserts each record as a new document, so the copy shows every repeat.
 func TestMigratePlugins(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	ctx, cancel := testkit.Context(t, 10*time.Minute)
 	defer cancel()
 	args, server, brokers := testkit.ConnectPlugins(t, "mongo"), testkit.MongoDB(t), testkit.Kafka(t)
 	url := testkit.ConnectInstance(t, "plugin.path="+args[1])

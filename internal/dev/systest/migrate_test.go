@@ -42,7 +42,7 @@ const migrated = 40 // rows of the table
 
 // migrateWhileWriting moves a connector of Debezium's and back. class, if set, is its class here.
 func migrateWhileWriting(t *testing.T, url, kind, class string, args ...string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	ctx, cancel := testkit.Context(t, 10*time.Minute)
 	defer cancel()
 	db, name, given, namespace := debeziumSource(t, kind)
 	fillMigrated(ctx, t, db)
@@ -349,7 +349,7 @@ func eachOnce(t *testing.T, changes []orderChange, alone, total int) {
 func TestMigrateReport(t *testing.T) {
 	t.Parallel()
 	url := testkit.NeedConnect(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := testkit.Kafka(t)
 	_, c := nodes(t, 1, on(broker)...)
@@ -395,7 +395,7 @@ func TestMigrateReport(t *testing.T) {
 func TestMigrateSinkTwice(t *testing.T) {
 	t.Parallel()
 	url := testkit.NeedConnect(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := testkit.Kafka(t)
 	_, c := nodes(t, 1, on(broker)...)
@@ -442,7 +442,7 @@ func TestMigrateSinkTwice(t *testing.T) {
 func TestMigrateFileSource(t *testing.T) {
 	t.Parallel()
 	url := testkit.NeedConnect(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := testkit.Kafka(t)
 	_, c := nodes(t, 1, "--brokers", broker, "--offsets-topic", testkit.UniqueName("offsets"))

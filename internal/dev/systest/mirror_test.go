@@ -18,7 +18,7 @@ func TestMirror(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: needs Kafka, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	from, to := kafka.Config{Brokers: []string{testkit.Kafka(t)}}, kafka.Config{Brokers: []string{embeddedBroker(t)}}
 	topic := testkit.UniqueName("mirrored")

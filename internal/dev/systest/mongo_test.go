@@ -24,7 +24,7 @@ import (
 // hold each insert once, and the other database what the first has, with the types of its values.
 func TestMongoDB(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	srv := testkit.MongoDB(t)
 	from, to := srv.Database(t), srv.Database(t)

@@ -21,7 +21,7 @@ import (
 // the request and the answer's being written down: at most one message for each kill, though hundreds of events were read without their offset being stored.
 func TestNotifyThroughKills(t *testing.T) {
 	t.Parallel() // it waits more than it works
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	var mu sync.Mutex
 	told := map[string]int{}
@@ -134,7 +134,7 @@ func teller(ctx context.Context, t *testing.T, broker string) func(from, n int) 
 // A digest gathers for as long as it is told to, and that is no stall.
 func TestNotifyDigest(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	texts := make(chan string, 100)
 	srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, q *http.Request) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 func init() {
@@ -40,7 +41,7 @@ func TestOffsetsOfStoppedConnectorAreFinal(t *testing.T) {
 	t.Parallel()
 	broker := embeddedBroker(t)
 	_, c := sickNodes(t, 1, "--brokers", broker)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	produceNumbers(ctx, t, broker, "numbers", 0, 1)
 	create(ctx, t, c, "out", map[string]string{"connector.class": "late-sink", "topics": "numbers"})

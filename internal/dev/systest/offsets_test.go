@@ -54,7 +54,7 @@ func TestStoppedSinkCommitsWhatIsFlushed(t *testing.T) {
 	t.Parallel()
 	broker := embeddedBroker(t)
 	_, c := sickNodes(t, 1, "--brokers", broker)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	const topic = "numbers"
 	produceNumbers(ctx, t, broker, topic, 0, 6)
@@ -114,7 +114,7 @@ func TestAlteredOffsetsOfFileSink(t *testing.T) {
 	t.Parallel()
 	broker := embeddedBroker(t)
 	f, c := nodes(t, 2, "--brokers", broker)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	follower := f.Nodes[1].REST // any node answers
 	topic := "numbers"
@@ -204,7 +204,7 @@ func TestAlteredOffsetsOfSourceAndSQLSink(t *testing.T) {
 	t.Parallel()
 	broker := embeddedBroker(t)
 	_, c := nodes(t, 1, "--brokers", broker)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	srv := testkit.MySQL(t)
 	from, name := testkit.Database(t, srv)
@@ -302,7 +302,7 @@ func TestTopicsOfConnector(t *testing.T) {
 	t.Parallel()
 	broker := embeddedBroker(t)
 	f, c := nodes(t, 3, "--brokers", broker)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	produceNumbers(ctx, t, broker, "a", 0, 1)
 	produceNumbers(ctx, t, broker, "b", 0, 1)
@@ -395,7 +395,7 @@ func TestLoggers(t *testing.T) {
 	}
 	// A connector's own level: its units say at info that they start, and at error no more.
 	set(f.Nodes[0].REST, "worker.quiet?scope=cluster", "ERROR", http.StatusNoContent)
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	produceNumbers(ctx, t, broker, "a", 0, 1)
 	dir := t.TempDir()

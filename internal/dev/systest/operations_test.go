@@ -16,7 +16,7 @@ import (
 // there, the history with the way back, and a comparison of tables with a repair.
 func TestOperations(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := testkit.Context(t, 5*time.Minute)
 	defer cancel()
 	f, _ := nodes(t, 2, on(embeddedBroker(t))...)
 	follower := api.NewClient(f.Nodes[1].REST)

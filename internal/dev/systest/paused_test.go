@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"testing"
@@ -14,7 +13,7 @@ import (
 // The lag of a paused connector grows with its topic.
 func TestLagWhilePaused(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := embeddedBroker(t)
 	_, c := nodes(t, 1, "--brokers", broker)

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -16,7 +15,7 @@ import (
 // TestPlainRows: what a compacted topic of plain rows keeps is the table: a row's last state by its key, and nothing of what was deleted.
 func TestPlainRows(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	srv := testkit.MariaDB(t)
 	db, name := testkit.Database(t, srv)

@@ -22,7 +22,7 @@ import (
 // find each record once.
 func TestIcebergPlugin(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
+	ctx, cancel := testkit.Context(t, 15*time.Minute)
 	defer cancel()
 	python, broker, pg := testkit.PythonWith(t, "duckdb"), testkit.Kafka(t), testkit.PostgreSQL(t)
 	catalog, database := pg.Database(t)

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,7 +15,7 @@ import (
 // node is killed: each change is in the topic once, and the copy is complete.
 func TestPluginsKilled(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	ctx, cancel := testkit.Context(t, 10*time.Minute)
 	defer cancel()
 	args, broker := testkit.ConnectPlugins(t), embeddedBroker(t)
 	db, name, source, _ := debeziumSource(t, "postgres")

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"testing"
@@ -15,7 +14,7 @@ import (
 // commitRecord. The group must continue in the copy with the same record, although the offsets differ.
 func TestMirrorMakerPlugin(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	ctx, cancel := testkit.Context(t, 8*time.Minute)
 	defer cancel()
 	broker := testkit.Kafka(t)
 	topic, alias := testkit.UniqueName("orders"), testkit.UniqueName("east")

@@ -26,7 +26,7 @@ const (
 // own sink reads the topic too. Both copies must equal the table.
 func TestPluginsWithCanal(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	db, name, source, _ := debeziumSource(t, "postgres")
 	pg, broker := testkit.PostgreSQL(t), embeddedBroker(t)
@@ -98,7 +98,7 @@ func TestPluginsWithCanal(t *testing.T) {
 // connectors.
 func TestPluginsWithOwnParts(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
+	ctx, cancel := testkit.Context(t, 12*time.Minute)
 	defer cancel()
 	dir, broker := t.TempDir(), embeddedBroker(t)
 	args := append(filePluginAndProvider(ctx, t, dir), "--brokers", broker)

@@ -22,7 +22,7 @@ import (
 // each line once though its node is killed again and again, and a sink loses none. Then it runs the guide.
 func TestPlugins(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	ctx, cancel := testkit.Context(t, 10*time.Minute)
 	defer cancel()
 	broker, guide := embeddedBroker(t), readPluginGuide(t)
 	f, cluster := nodes(t, 1, append(guide.nodeFlags(t), "--brokers", broker)...)

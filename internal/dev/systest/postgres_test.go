@@ -31,7 +31,7 @@ func TestPostgresThroughKills(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: needs PostgreSQL, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	srv := testkit.PostgreSQL(t)
 	db, name := srv.Database(t)

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -21,7 +20,7 @@ func TestPrograms(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: takes a minute, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	dir := t.TempDir()
 	program := filepath.Join(dir, "outside")

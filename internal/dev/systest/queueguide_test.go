@@ -21,7 +21,7 @@ func TestGuideQueues(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: needs Redis, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	url, addr := testkit.Queue(t, "redis")
 	r := redis.NewClient(&redis.Options{Addr: addr})

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -16,7 +15,7 @@ import (
 // is understood, tried with a better one, and replayed. A node that does not lead is asked.
 func TestRecords(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	ctx, cancel := testkit.Context(t, 4*time.Minute)
 	defer cancel()
 	f, _ := nodes(t, 2, "--brokers", testkit.Kafka(t), "--offsets-topic", testkit.UniqueName("offsets"))
 	c := fleet.Cluster{Client: api.NewClient(f.Nodes[1].REST)}

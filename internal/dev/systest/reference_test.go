@@ -31,7 +31,7 @@ func TestReference(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: needs a dozen servers, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	s := surroundings(ctx, t)
 	_, c := nodes(t, 1, "--brokers", s.broker)

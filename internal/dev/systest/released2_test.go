@@ -49,7 +49,7 @@ func startVersion2(ctx context.Context, t *testing.T, dir string, args ...string
 // every connector continues, and no record is lost or doubled.
 func TestStoredByVersion2(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	dir := t.TempDir()
 	unpack(t, "testdata/version-2/data.tar.gz", dir)
@@ -230,7 +230,7 @@ func TestIcebergOfVersion2(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("SKIP: the tables' paths need Linux")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	ctx, cancel := testkit.Context(t, 8*time.Minute)
 	defer cancel()
 	dir, python := t.TempDir(), testkit.PythonWith(t, "duckdb")
 	unpack(t, "testdata/version-2/iceberg.tar.gz", dir)

@@ -27,7 +27,7 @@ import (
 // nothing is lost or doubled. testdata/version-1/README.md says what the data holds.
 func TestStoredByVersion1(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	dir := t.TempDir()
 	unpack(t, "testdata/version-1/data.tar.gz", dir)

@@ -17,7 +17,7 @@ const renewEvery = "MILLRACE_SYSTEST_RENEW"
 // Kafka forgets after a week how far a sink has come that is stopped, or has failed, and it would do all again: its offsets are stored again meanwhile, as they are.
 func TestIdleSinksKeepTheirPlace(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker := testkit.Kafka(t)
 	_, c := sickNodesWithEnv(t, []string{renewEvery + "=200ms"}, 1, "--brokers", broker)

@@ -229,7 +229,7 @@ func (r *restarter) restart(t *testing.T, name, path string, in unitStates, brok
 
 func (r *restarter) started(t *testing.T) map[string]uint64 {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	n, err := r.starts(ctx)
 	if err != nil {

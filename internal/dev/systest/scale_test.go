@@ -58,7 +58,7 @@ func TestScale(t *testing.T) {
 	connectors := number(t, "SCALE_CONNECTORS", 30)
 	const per = 5
 	limit := 30*time.Second + time.Duration(connectors)*300*time.Millisecond
-	ctx, cancel := context.WithTimeout(t.Context(), 12*limit) // Eventually waits three times as long
+	ctx, cancel := testkit.Context(t, 4*limit)
 	defer cancel()
 	broker := os.Getenv("SCALE_BROKER")
 	if broker == "" {

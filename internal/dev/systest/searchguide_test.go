@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"database/sql"
 	"fmt"
 	"os"
@@ -19,7 +18,7 @@ import (
 // Afterwards, an order whose note changes gets another embedding. One whose price changes keeps its own.
 func TestGuideSearchByMeaning(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
+	ctx, cancel := testkit.Context(t, 15*time.Minute)
 	defer cancel()
 	server, pg := testkit.MySQL(t), testkit.PostgreSQL(t)
 	db, name := testkit.Database(t, server)

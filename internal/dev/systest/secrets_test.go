@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"database/sql"
 	"encoding/json"
 	"fmt"
@@ -20,7 +19,7 @@ import (
 // says in clear is in the answers that are the config, which clients change and send back, as with Kafka Connect, and in no others.
 func TestSecretsStay(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	srv := testkit.MariaDB(t)
 	db, name := testkit.Database(t, srv)

@@ -26,7 +26,7 @@ func TestTransforms(t *testing.T) {
 }
 
 func throughTransforms(t *testing.T, converter string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	srv := testkit.MariaDB(t)
 	db, name := testkit.Database(t, srv)

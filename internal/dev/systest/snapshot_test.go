@@ -24,7 +24,7 @@ import (
 // the end the topic's state by key is the table. Then the table is read anew by a signal over REST.
 func TestSnapshotKilled(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	const rows, kills = 40000, 5
 	srv := testkit.MySQL(t)

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"io/fs"
 	"net/http"
@@ -37,7 +36,7 @@ func loginsFile(t *testing.T) (path, admin string) {
 // coordinator nor a worker is let in.
 func TestJoinSecret(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	logins, admin := loginsFile(t)
 	f, _ := begin(
@@ -96,7 +95,7 @@ func TestJoinSecret(t *testing.T) {
 // A user's password stays at the node that he gave it to, whatever address another node says that it has.
 func TestLoginStaysHome(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	var mu sync.Mutex // guards: got
 	var got []http.Header

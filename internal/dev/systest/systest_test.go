@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"math"
@@ -130,7 +129,7 @@ func begin(t *testing.T, n int, f *fleet.Fleet) (*fleet.Fleet, fleet.Cluster) {
 			}
 		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	for i := range n {
 		node, err := f.Add(fmt.Sprintf("node%d", i+1))

@@ -82,7 +82,7 @@ func add(t *testing.T, f *fleet.Fleet, id string) {
 		err = node.Start()
 	}
 	if err == nil {
-		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+		ctx, cancel := testkit.Context(t, 6*time.Minute)
 		defer cancel()
 		err = node.WaitReady(ctx)
 	}
@@ -104,7 +104,7 @@ func TestMutualTLS(t *testing.T) {
 	dir := t.TempDir()
 	old := authority(t, dir, "ca")
 	s := startSecured(t, old, dir, 3, "--brokers", embeddedBroker(t))
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	// On a node that does not lead, so that the request is passed on.
 	running := func(i int, name string) {

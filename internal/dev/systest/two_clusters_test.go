@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -17,7 +16,7 @@ import (
 // I2: a cluster neither uses nor resets the offsets of another one, unless it is a restored backup or replaces it.
 func TestTwoClustersOnOneKafka(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	broker, dir := embeddedBroker(t), t.TempDir()
 	in, out, backup := filepath.Join(dir, "in"), filepath.Join(dir, "out"), filepath.Join(dir, "backup.json")

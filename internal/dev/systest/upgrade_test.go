@@ -30,7 +30,7 @@ func TestRollingUpgrade(t *testing.T) {
 }
 
 func rollingUpgrade(t *testing.T, release string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	ctx, cancel := testkit.Context(t, 10*time.Minute)
 	defer cancel()
 	server, broker := testkit.MySQL(t), testkit.Kafka(t)
 	db, name := testkit.Database(t, server)

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -19,7 +18,7 @@ func TestVerifyClickHouse(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: needs servers, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	_, c := nodes(t, 1, "--embedded-kafka", "127.0.0.1:0")
 	for _, kind := range []string{"mysql", "postgres"} {

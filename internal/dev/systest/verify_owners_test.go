@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"os/exec"
@@ -19,7 +18,7 @@ func TestVerifySeesPipeline(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: needs servers; make test runs it")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	_, c := nodes(t, 1, "--embedded-kafka", "127.0.0.1:0")
 	src, dst, elsewhere := sideOf(t, "postgres", "p"), sideOf(t, "postgres", ""), sideOf(t, "postgres", "")

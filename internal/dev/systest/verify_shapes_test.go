@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"testing"
@@ -17,7 +16,7 @@ func TestVerifyKnowsLayouts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: needs servers; make test runs it")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	_, c := nodes(t, 1, "--embedded-kafka", "127.0.0.1:0")
 	src, dst := sideOf(t, "postgres", "p"), sideOf(t, "postgres", "")

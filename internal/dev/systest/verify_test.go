@@ -157,7 +157,7 @@ func TestVerifyTypes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: needs servers, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	kinds := []string{"mysql", "mariadb", "postgres"}
 	_, c := nodes(t, 1, "--embedded-kafka", "127.0.0.1:0")
@@ -232,7 +232,7 @@ func TestVerifyFindsTable(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: needs servers, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	_, c := nodes(t, 1, "--embedded-kafka", "127.0.0.1:0")
 	src, dst := sideOf(t, "postgres", "p"), sideOf(t, "mysql", "")
@@ -263,7 +263,7 @@ func TestRepairKeepsOthersRows(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: needs servers, which -short leaves out")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	_, c := nodes(t, 1, "--embedded-kafka", "127.0.0.1:0")
 	src, dst := sideOf(t, "postgres", "p"), sideOf(t, "mysql", "")
@@ -304,7 +304,7 @@ func blocks(t *testing.T, page, language string) (out []string) {
 // Docs: the guide's tables, connectors and commands on real servers, while other rows change: the commands print what the guide says, and repair leaves nothing.
 func TestGuideVerify(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := testkit.Context(t, 6*time.Minute)
 	defer cancel()
 	const page = examples + "Compare and repair"
 	srv, pg := testkit.MySQL(t), testkit.PostgreSQL(t)

@@ -1,6 +1,7 @@
 package testkit
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -48,6 +49,12 @@ const patience = 3
 // Deadline returns when a loop gives up on something that takes at most timeout on an idle machine. It allows as much
 // extra time as [Eventually].
 func Deadline(timeout time.Duration) time.Time { return time.Now().Add(patience * timeout) }
+
+// Context returns the context for a test, or a part of one, that takes at most timeout on an idle machine. It allows as
+// much extra time as [Eventually]. Otherwise it would expire on a slow machine while a wait still has time left.
+func Context(t testing.TB, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithDeadline(t.Context(), Deadline(timeout))
+}
 
 // Eventually waits until cond returns nil, and fails with its last error when timeout has passed several times over:
 // the machine may have other work. It tries every 10 ms, and less often in a long wait or if cond is slow. It is for

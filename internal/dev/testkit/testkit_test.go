@@ -209,3 +209,13 @@ func listening(addr string) bool {
 	_ = c.Close()
 	return true
 }
+
+// On a slow machine, a wait with the same timeout must not find the test's context expired.
+func TestContextLastsAsLongAsAWait(t *testing.T) {
+	waitEnd := Deadline(time.Hour)
+	ctx, cancel := Context(t, time.Hour)
+	defer cancel()
+	if end, ok := ctx.Deadline(); !ok || end.Before(waitEnd) {
+		t.Errorf("the context ends at %v, and the wait at %v", end, waitEnd)
+	}
+}

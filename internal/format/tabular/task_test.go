@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 // folder runs the tasks of a file source, and stores their offsets as the worker does.
@@ -76,7 +77,7 @@ func (f *folder) sync() (lines []string) {
 	if err := f.task.Signal(f.t.Context(), connectors.SyncSignal, fmt.Sprintf(`{"token":%d}`, f.token)); err != nil {
 		f.t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(f.t.Context(), time.Minute)
+	ctx, cancel := testkit.Context(f.t, time.Minute)
 	defer cancel()
 	for {
 		b, err := f.task.Poll(ctx)

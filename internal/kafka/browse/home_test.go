@@ -1,12 +1,12 @@
 package browse
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/kafka"
 )
@@ -30,7 +30,7 @@ func TestHome(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			ctx, cancel := testkit.Context(t, time.Minute)
 			defer cancel()
 			k, a, topic := written(ctx, t, 0)
 			p, err := kafka.NewProducer(ctx, k, "", kafka.ProducerOptions{})

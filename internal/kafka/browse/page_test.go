@@ -68,7 +68,7 @@ func written(ctx context.Context, t *testing.T, n int) (kafka.Config, *kafka.Adm
 // Pages have each record once, in the order of time over all partitions, in both directions, with and without a key.
 func TestPages(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := testkit.Context(t, time.Minute)
 	defer cancel()
 	const n = 100
 	k, a, topic := written(ctx, t, n)
@@ -114,7 +114,7 @@ func TestPages(t *testing.T) {
 // Limits end a page early, and the next one goes on where it ended.
 func TestLimits(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := testkit.Context(t, time.Minute)
 	defer cancel()
 	k, a, topic := written(ctx, t, 60)
 	q := Query{
@@ -148,7 +148,7 @@ func TestLimits(t *testing.T) {
 // What holds no records is read as quickly as anything else.
 func TestEmptyTopics(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := testkit.Context(t, time.Minute)
 	defer cancel()
 	k, a, topic := written(ctx, t, 12)
 	// Of 12 records, 8 are in partition 1, in 4 transactions.
@@ -172,7 +172,7 @@ func TestEmptyTopics(t *testing.T) {
 // A search takes several steps backwards. None of them waits for a fetch at the end of the topic, which a broker holds
 // for 500 ms by default.
 func TestSearchDoesNotWaitForNewRecords(t *testing.T) { //nolint:paralleltest // it measures time
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := testkit.Context(t, time.Minute)
 	defer cancel()
 	k, a, topic := written(ctx, t, 0)
 	p, err := kafka.NewProducer(ctx, k, "", kafka.ProducerOptions{})

@@ -129,7 +129,7 @@ func (x *bench) auditor(connector string) *ledger.Auditor {
 // until goes through rounds until so many batches are compared: a commit shows some milliseconds after it was answered.
 func (x *bench) until(a *ledger.Auditor, batches int64) *api.Audit {
 	x.Helper()
-	ctx, cancel := context.WithTimeout(x.Context(), 2*time.Minute)
+	ctx, cancel := testkit.Context(x, 2*time.Minute)
 	defer cancel()
 	for {
 		if err := a.Round(ctx); err != nil {
