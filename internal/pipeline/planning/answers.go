@@ -77,6 +77,13 @@ var queryDifferences = []struct {
 	},
 }
 
+// answerCheck compares the columns of one target with those of the sources.
+type answerCheck struct {
+	*planRun
+	target  definition.Target
+	columns []copiedColumn
+}
+
 // checkAnswers names the columns on which a copy's queries can give other answers than the source.
 func (p *planRun) checkAnswers(ctx context.Context) {
 	var rules *sourceRules
@@ -84,48 +91,53 @@ func (p *planRun) checkAnswers(ctx context.Context) {
 		if t.Endpoint.Target.Events || t.IsForApplication() {
 			continue
 		}
-		columns := p.copiedColumns(t)
-		p.checkPadding(t, columns)
-		p.checkDocuments(t, columns)
-		p.noteLastingPadding(t, columns)
+		check := answerCheck{p, t, p.copiedColumns(t)}
+		check.checkPadding()
+		check.checkDocuments()
+		check.noteLastingPadding()
 		if !slices.Contains(t.Endpoint.Target.Purposes, connectors.PurposeAnalytics) {
 			continue
 		}
 		if rules == nil {
 			rules = p.readSourceRules(ctx)
 		}
-		p.noteDays(t, columns, rules.zones)
-		for _, d := range queryDifferences {
-			var names []string
-			for _, c := range columns {
-				if d.applies(c, rules.collations[sourceColumn{c.source.Part, c.table.Database, c.table.Name, c.Name}]) {
-					names = append(names, c.fullName())
-				}
+		check.noteDays(rules.zones)
+		check.noteDifferences(rules)
+	}
+}
+
+// noteDifferences names the columns for each of queryDifferences.
+func (p answerCheck) noteDifferences(rules *sourceRules) {
+	for _, d := range queryDifferences {
+		var names []string
+		for _, c := range p.columns {
+			if d.applies(c, rules.collations[sourceColumn{c.source.Part, c.table.Database, c.table.Name, c.Name}]) {
+				names = append(names, c.fullName())
 			}
-			p.noteAnswers(t, d.message, names, d.fix)
 		}
+		p.noteAnswers(d.message, names, d.fix)
 	}
 }
 
 // noteDays names the instants that fall on other days in the copy, because its columns are in UTC.
-func (p *planRun) noteDays(t definition.Target, columns []copiedColumn, zones map[string]string) {
+func (p answerCheck) noteDays(zones map[string]string) {
 	for _, zone := range slices.Compact(slices.Sorted(maps.Values(zones))) {
 		var names []string
-		for _, c := range columns {
+		for _, c := range p.columns {
 			isInstant := c.Family == record.FamilyInstant || c.Family == record.FamilyTimestamp
 			if isInstant && zones[c.source.Part] == zone {
 				names = append(names, c.fullName())
 			}
 		}
-		p.noteAnswers(t, "The source counts days and hours in the time zone "+zone+", but the copy may use UTC, in", names,
+		p.noteAnswers("The source counts days and hours in the time zone "+zone+", but the copy may use UTC, in", names,
 			"Use toTimeZone(column, 'ZONE') in ClickHouse, or SET TimeZone='ZONE' in DuckDB, with a name such as Asia/Jakarta.")
 	}
 }
 
 // noteAnswers adds a note whose message ends with columns, unless there are none.
-func (p *planRun) noteAnswers(t definition.Target, message string, columns []string, fix string) {
+func (p answerCheck) noteAnswers(message string, columns []string, fix string) {
 	if len(columns) > 0 {
-		p.add(api.SeverityNote, t.Name, connectors.Finding{
+		p.add(api.SeverityNote, p.target.Name, connectors.Finding{
 			Code: connectors.CodeAnswersDiffer, Message: message + " " + expansion.EnumerateColumns(columns) + ".", Fix: fix,
 		})
 	}

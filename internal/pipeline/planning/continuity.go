@@ -12,8 +12,11 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
+// continuityCheck finds the changes that a target of events would miss through an edit.
+type continuityCheck struct{ *planRun }
+
 // checkEventGaps names the parts of a change at which a target of events cannot keep its place.
-func (p *planRun) checkEventGaps() {
+func (p continuityCheck) checkEventGaps() {
 	for _, m := range p.Replaced().With(api.RoleTarget) {
 		if m.AsTarget().Events {
 			p.checkEndedSink(m)
@@ -40,7 +43,7 @@ func (p *planRun) checkEventGaps() {
 	}
 }
 
-func (p *planRun) checkEndedSink(m stored.Member) {
+func (p continuityCheck) checkEndedSink(m stored.Member) {
 	finding := connectors.Finding{
 		Code: connectors.CodeChangesMissed, Message: "The target ends, and misses the changes that it has not delivered.",
 		Fix: "To keep its place, change its name and its url one after the other.",
@@ -58,7 +61,7 @@ func (p *planRun) checkEndedSink(m stored.Member) {
 	p.add(api.SeverityWarning, m.Part, finding)
 }
 
-func (p *planRun) checkEndedSource(before *definition.Definition, old definition.Source) {
+func (p continuityCheck) checkEndedSource(before *definition.Definition, old definition.Source) {
 	for _, s := range p.Sources {
 		isSameSystem := s.Endpoint == old.Endpoint && s.Path == old.Path && slices.Equal(s.Servers(), old.Servers())
 		switch {
@@ -82,7 +85,7 @@ func (p *planRun) checkEndedSource(before *definition.Definition, old definition
 
 // checkContinuityRelease refuses an edit after which a worker of an earlier release would skip the
 // changes of a kept sink, or the load of its new destination.
-func (p *planRun) checkContinuityRelease(isUpgraded func() bool) {
+func (p continuityCheck) checkContinuityRelease(isUpgraded func() bool) {
 	for _, m := range p.Next.With(api.RoleTarget) {
 		if !m.AsTarget().Events || p.IsNew(m) || m.Config[config.StreamLate] == "" {
 			continue

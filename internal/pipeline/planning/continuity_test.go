@@ -35,7 +35,7 @@ func effectsOnEvents(c *revision.Change) string {
 		}
 	}
 	p := &planRun{Change: c, out: &api.PipelinePlan{}}
-	p.checkEventGaps()
+	continuityCheck{p}.checkEventGaps()
 	for _, problem := range p.out.Problems {
 		effects = append(effects, fmt.Sprint(problem.Severity, " ", problem.Part))
 	}
@@ -160,7 +160,7 @@ func TestSomeEditsAwaitTheUpgrade(t *testing.T) {
 	t.Parallel()
 	for edit, want := range map[string]int{"/b'": 1, "/a', steps: [{function: f}]": 1, "/a', when: row.x > 1": 0} {
 		p := &planRun{Change: editOf(t, fixture.EventFile(), fixture.EventFile("/a'", edit)), out: &api.PipelinePlan{}}
-		p.checkContinuityRelease(func() bool { return false })
+		continuityCheck{p}.checkContinuityRelease(func() bool { return false })
 		if len(p.out.Problems) != want {
 			t.Errorf("%s: %v", edit, p.out.Problems)
 		}

@@ -11,64 +11,57 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/definition"
 )
 
-// checkCondition checks a target's when. rows has the columns of each table behind the steps.
-func (p *planRun) checkCondition(t definition.Target, rows [][]mapping.Column) {
-	if t.When == "" {
-		return
-	}
-	p.checkReads(t, rows, "The condition", "when", exprcolumns.Analyze(t.When))
-	typePlanner{p, rows}.checkCondition(t)
-	for _, i := range p.tablesFor(t) {
-		p.checkLiterals(t, i, rows[i])
-	}
+// expressionCheck checks the expressions that a target of events evaluates for each change.
+type expressionCheck struct {
+	*planRun
+	target definition.Target
+	// rows has the columns of each table behind the target's steps, or nil if they are unknown.
+	rows [][]mapping.Column
 }
 
-// topicChooser returns the label of the last step that chooses a target's topics for a table, or "".
-func (p *planRun) topicChooser(t definition.Target, table string) (label string) {
-	if t.Endpoint.Target.Topics == nil {
-		return ""
+// checkCondition checks a target's when.
+func (p expressionCheck) checkCondition() {
+	if p.target.When == "" {
+		return
 	}
-	for _, step := range p.Next.Route(definition.AnySource, t.Name) {
-		if step.Applies(table) && mapping.ChoosesTopic(step.Mapping) {
-			label = step.Label
-		}
+	p.checkReads("The condition", "when", exprcolumns.Analyze(p.target.When))
+	typePlanner{p.planRun, p.rows}.checkCondition(p.target)
+	for _, i := range p.tablesFor(p.target) {
+		p.checkLiterals(i, p.rows[i])
 	}
-	return label
 }
 
 // checkTemplates is checkCondition for the expressions in a target's URL and config.
-func (p *planRun) checkTemplates(t definition.Target, rows [][]mapping.Column) {
-	if t.Endpoint.Target.Templates == nil {
+func (p expressionCheck) checkTemplates() {
+	if p.target.Endpoint.Target.Templates == nil {
 		return
 	}
-	for _, x := range t.Endpoint.Target.Templates(p.TargetConfig(t, nil)) {
+	for _, x := range p.target.Endpoint.Target.Templates(p.TargetConfig(p.target, nil)) {
 		reader := "The target's " + x.Name
 		reads := exprcolumns.Usage{Required: x.Columns, Old: x.OldColumns, AllOld: x.AllOld}
-		p.checkReads(t, rows, reader, x.Name, reads)
+		p.checkReads(reader, x.Name, reads)
 		if x.Context {
-			p.contexts.checkReads(p, t.Name, reader, x.ContextMembers)
+			p.contexts.checkReads(p.planRun, p.target.Name, reader, x.ContextMembers)
 		}
 	}
 }
 
 // checkReads checks the columns and old values that the expression in a target's key reads. reader
 // begins a sentence.
-func (p *planRun) checkReads(
-	t definition.Target, rows [][]mapping.Column, reader, key string, reads exprcolumns.Usage,
-) {
-	indexes := p.tablesFor(t)
+func (p expressionCheck) checkReads(reader, key string, reads exprcolumns.Usage) {
+	indexes := p.tablesFor(p.target)
 	for _, column := range reads.Required {
 		var lacking []string
 		inSource := false
 		for _, i := range indexes {
-			if rows[i] != nil && !hasColumn(rows[i], column) {
+			if p.rows[i] != nil && !hasColumn(p.rows[i], column) {
 				lacking = append(lacking, p.out.Tables[i].Table)
 			}
 			inSource = inSource || p.surveyed[i].Unsampled || hasColumn(sampleRow(p.surveyed[i].Table), column)
 		}
 		severity, fix := api.SeverityError, "Correct "+key+". The case of names matters."
 		var which string
-		switch isKnown := func(i int) bool { return hasColumn(rows[i], column) }; {
+		switch isKnown := func(i int) bool { return hasColumn(p.rows[i], column) }; {
 		case len(indexes) == 0:
 			continue
 		case len(lacking) == len(indexes):
@@ -81,17 +74,17 @@ func (p *planRun) checkReads(
 		default:
 			continue
 		}
-		p.add(severity, t.Name, connectors.Finding{
+		p.add(severity, p.target.Name, connectors.Finding{
 			Code: connectors.CodeNoMatch, Fix: fix,
 			Message: fmt.Sprintf("%s names the column %s, which %s.", reader, column, which),
 		})
 	}
-	p.oldValues.checkTarget(p, t, reads, api.SeverityWarning, reader+" needs old values")
+	p.oldValues.checkTarget(p.planRun, p.target, reads, api.SeverityWarning, reader+" needs old values")
 }
 
 // checkLiterals finds a condition that compares a table's column with a value of another type.
-func (p *planRun) checkLiterals(t definition.Target, table int, row []mapping.Column) {
-	for _, l := range mapping.WhenLiterals(t.When) {
+func (p expressionCheck) checkLiterals(table int, row []mapping.Column) {
+	for _, l := range mapping.WhenLiterals(p.target.When) {
 		has, given := p.kindOf(table, row, l.Column), ""
 		switch l.Value.(type) {
 		case string:
@@ -102,7 +95,7 @@ func (p *planRun) checkLiterals(t definition.Target, table int, row []mapping.Co
 			given = "true or false"
 		}
 		if name := p.out.Tables[table].Table; has != "" && given != "" && has != given {
-			p.add(api.SeverityWarning, t.Name, connectors.Finding{
+			p.add(api.SeverityWarning, p.target.Name, connectors.Finding{
 				Code: connectors.CodeNoMatch, Table: name, Fix: "Correct when. Only text needs quotes.",
 				Message: fmt.Sprintf("The condition takes column %s of table %s for %s, but it is %s.", l.Column, name, given, has),
 			})

@@ -7,7 +7,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/transform"
-	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/expansion"
@@ -25,15 +24,15 @@ func (s *Planner) QueueingMembers(p *stored.Pipeline) (names []string) {
 	return names
 }
 
-// checkOrderColumns checks an order_by against the tables with some indexes. rows has their columns
-// behind the earlier steps.
-func (p *planRun) checkOrderColumns(part string, columns []string, indexes []int, rows [][]mapping.Column) {
+// checkOrderColumns checks an order_by against the tables with some indexes.
+func (p stepTrial) checkOrderColumns(part string, columns []string, indexes []int) {
 	if len(columns) == 0 {
 		return
 	}
 	var lacking []string
 	for _, i := range indexes {
-		if rows[i] != nil && slices.ContainsFunc(columns, func(name string) bool { return !hasColumn(rows[i], name) }) {
+		isMissing := func(name string) bool { return !hasColumn(p.rows[i], name) }
+		if p.rows[i] != nil && slices.ContainsFunc(columns, isMissing) {
 			lacking = append(lacking, p.out.Tables[i].Table)
 		} else {
 			p.checkOrderOfDeletes(part, columns, i)
@@ -66,7 +65,7 @@ func ordersBy(p *stored.Pipeline, part string, columns []string) bool {
 	})
 }
 
-func (p *planRun) checkOrderOfDeletes(part string, columns []string, index int) {
+func (p stepTrial) checkOrderOfDeletes(part string, columns []string, index int) {
 	table, surveyed := p.out.Tables[index], p.surveyed[index]
 	isValue := func(name string) bool { return slices.Contains(table.ValueColumns, name) }
 	if surveyed.PartialOldRows && slices.ContainsFunc(columns, isValue) {
@@ -76,17 +75,6 @@ func (p *planRun) checkOrderOfDeletes(part string, columns []string, index int) 
 				"order_by. It waits for all earlier changes of the table.", table.Table),
 		})
 	}
-}
-
-// tablesThrough returns the indexes of the tables that pass a step and reach its targets.
-func (p *planRun) tablesThrough(step definition.Step) (indexes []int) {
-	for i, t := range p.out.Tables {
-		isDelivered := step.Owner == "" || p.Next.Delivers(step.Owner, t.Table)
-		if step.Applies(t.Table) && isDelivered && p.existsAt(step, i) {
-			indexes = append(indexes, i)
-		}
-	}
-	return indexes
 }
 
 // checkQueueing tells the plan whether a slow step's tables can queue.

@@ -93,11 +93,18 @@ func suggestName(name string, existing []string) string {
 	return ""
 }
 
+// hidingCheck finds the lists of columns to hide at one point of the rows' way, and checks their names.
+type hidingCheck struct {
+	*planRun
+	// rows has the columns of each table at that point, or nil if they are unknown.
+	rows [][]mapping.Column
+}
+
 // columnsIn returns the columns of some tables' rows. For a nil row, it takes the source's columns,
 // and says why there may be more.
-func (p *planRun) columnsIn(rows [][]mapping.Column, tables []int) (names []string, unlisted string) {
+func (p hidingCheck) columnsIn(tables []int) (names []string, unlisted string) {
 	for _, i := range tables {
-		row := rows[i]
+		row := p.rows[i]
 		if row == nil {
 			row, unlisted = sampleRow(p.surveyed[i].Table), "the columns behind the earlier steps are unknown"
 		}
@@ -111,15 +118,15 @@ func (p *planRun) columnsIn(rows [][]mapping.Column, tables []int) (names []stri
 	return names, unlisted
 }
 
-// checkMappingNames checks the columns that a step changes, removes or renames. rows are its input.
+// checkMappingNames checks the columns that a step changes, removes or renames. The rows are its input.
 // checked are the names that the caller checks in each table.
-func (p *planRun) checkMappingNames(step definition.Step, rows [][]mapping.Column, checked []string) {
+func (p hidingCheck) checkMappingNames(step definition.Step, checked []string) {
 	usage, tables := exprcolumns.Analyze(step.Mapping), p.tablesThrough(step)
 	if len(usage.Overwritten) == 0 || len(tables) == 0 { // checkPatterns reports such a step
 		return
 	}
 	l := hidingList{part: step.Label, subject: "The step masks"}
-	l.existing, l.unlisted = p.columnsIn(rows, tables)
+	l.existing, l.unlisted = p.columnsIn(tables)
 	if len(p.Next.RecordSources()) > 0 {
 		l.advice = "Correct the name. If only some records have the field, declare it under the source's columns."
 	}
@@ -145,7 +152,7 @@ func (p *planRun) checkMappingNames(step definition.Step, rows [][]mapping.Colum
 
 // isDroppedColumn reports whether a column that a step misses has left the source, and not through
 // this edit. The stored pipeline then names it for the same tables, and has no step that makes it.
-func (p *planRun) isDroppedColumn(step definition.Step, name string) (isDropped bool) {
+func (p hidingCheck) isDroppedColumn(step definition.Step, name string) (isDropped bool) {
 	if p.HasOtherSources() {
 		return false
 	}

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/pipeline/definition"
@@ -60,8 +59,8 @@ func targetIn(spec api.PipelineSpec, name string) api.PipelineTarget {
 	return api.PipelineTarget{}
 }
 
-// checkSourceLists checks the lists in the configs of sources. rows has the columns of each table.
-func (p *planRun) checkSourceLists(ctx context.Context, rows [][]mapping.Column) {
+// checkSourceLists checks the lists in the configs of sources.
+func (p hidingCheck) checkSourceLists(ctx context.Context) {
 	for _, s := range p.Sources {
 		var tables []int
 		for i, t := range p.out.Tables {
@@ -71,7 +70,7 @@ func (p *planRun) checkSourceLists(ctx context.Context, rows [][]mapping.Column)
 		}
 		c := configLists{s.Name, s.Config, p.storedSource(s.Name).Config}
 		p.checkColumnPatterns(ctx, c)
-		p.checkTransformLists(c, rows, tables, !s.Endpoint.Source.Records)
+		p.checkTransformLists(c, tables, !s.Endpoint.Source.Records)
 		if s.Endpoint.Source.Documents {
 			p.checkDocumentFields(c.list(keyFieldExclude), tables)
 		}
@@ -79,7 +78,7 @@ func (p *planRun) checkSourceLists(ctx context.Context, rows [][]mapping.Column)
 }
 
 // checkColumnPatterns checks Debezium's lists of regular expressions on schema.table.column.
-func (p *planRun) checkColumnPatterns(ctx context.Context, c configLists) {
+func (p hidingCheck) checkColumnPatterns(ctx context.Context, c configLists) {
 	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(c.next)), func(key string) bool {
 		isMask := strings.HasPrefix(key, "column.mask.") || strings.HasPrefix(key, "column.truncate.")
 		return !isMask && key != keyColumnExclude
@@ -105,7 +104,7 @@ func (p *planRun) checkColumnPatterns(ctx context.Context, c configLists) {
 
 // allColumnsOf returns each schema.table.column of a source. The plan's own survey lacks the
 // excluded columns, so it asks again.
-func (p *planRun) allColumnsOf(ctx context.Context, part string) (columns []string, err error) {
+func (p hidingCheck) allColumnsOf(ctx context.Context, part string) (columns []string, err error) {
 	err = p.Next.End(part).Call(func(plugin *connectors.Plugin, resolved definition.Settings) error {
 		surveyor, ok := plugin.NewSource().(connectors.Surveyor)
 		if !ok {
@@ -138,7 +137,7 @@ func fullColumnNames(t connectors.SurveyedTable) (names []string) {
 }
 
 // checkDocumentFields checks a list of database.collection.field. Only the collections are known.
-func (p *planRun) checkDocumentFields(fields hidingList, tables []int) {
+func (p hidingCheck) checkDocumentFields(fields hidingList, tables []int) {
 	var prefixes []string
 	for _, i := range tables {
 		t := p.surveyed[i].Table
@@ -159,13 +158,13 @@ func (p *planRun) checkDocumentFields(fields hidingList, tables []int) {
 	}
 }
 
-// checkTargetLists checks the lists in a target's config. rows are the tables behind all its steps.
-func (p *planRun) checkTargetLists(t definition.Target, rows [][]mapping.Column) {
+// checkTargetLists checks the lists in a target's config. The rows have passed all its steps.
+func (p hidingCheck) checkTargetLists(t definition.Target) {
 	c, tables := configLists{t.Name, t.Config, targetIn(p.Old.Spec, t.Name).Config}, p.tablesFor(t)
-	p.checkTransformLists(c, rows, tables, p.sendsChanges())
+	p.checkTransformLists(c, tables, p.sendsChanges())
 
 	excluded := c.list(keyFieldExclude)
-	excluded.existing, excluded.unlisted = p.columnsIn(rows, tables)
+	excluded.existing, excluded.unlisted = p.columnsIn(tables)
 	excluded.matcher = func(name string) func(string) bool { // it may be TOPIC:COLUMN
 		return matchesFold(name[strings.LastIndexByte(name, ':')+1:])
 	}
@@ -174,7 +173,7 @@ func (p *planRun) checkTargetLists(t definition.Target, rows [][]mapping.Column)
 	omitted := c.list(keyOmitColumns)
 	omitted.matcher = matchesFold
 	for _, i := range tables {
-		names, _ := p.columnsIn(rows, []int{i})
+		names, _ := p.columnsIn([]int{i})
 		for _, name := range names {
 			omitted.existing = append(omitted.existing, p.out.Tables[i].Table+"."+name)
 		}
@@ -183,8 +182,8 @@ func (p *planRun) checkTargetLists(t definition.Target, rows [][]mapping.Column)
 	p.checkHiding(omitted)
 }
 
-// checkStepLists checks the lists in a step's config. rows are the step's input.
-func (p *planRun) checkStepLists(step definition.Step, rows [][]mapping.Column) {
+// checkStepLists checks the lists in a step's config. The rows are the step's input.
+func (p hidingCheck) checkStepLists(step definition.Step) {
 	if step.Config[definition.TransformsKey] == "" {
 		return
 	}
@@ -194,18 +193,18 @@ func (p *planRun) checkStepLists(step definition.Step, rows [][]mapping.Column) 
 			c.stored[key] = definition.JoinList(c.stored[key], value)
 		}
 	}
-	p.checkTransformLists(c, rows, p.tablesThrough(step), false)
+	p.checkTransformLists(c, p.tablesThrough(step), false)
 }
 
 // sendsChanges reports whether the sources' records are known to be changes, and not plain rows.
-func (p *planRun) sendsChanges() bool {
+func (p hidingCheck) sendsChanges() bool {
 	return !slices.ContainsFunc(p.Sources, func(s definition.Source) bool { return mayRetype(s.Config) })
 }
 
 // checkTransformLists checks Kafka Connect's MaskField and ReplaceField. getsChanges means that the
 // first transform gets changes, whose columns are nested and so out of its reach.
-func (p *planRun) checkTransformLists(c configLists, rows [][]mapping.Column, tables []int, getsChanges bool) {
-	columns, unlisted := p.columnsIn(rows, tables)
+func (p hidingCheck) checkTransformLists(c configLists, tables []int, getsChanges bool) {
+	columns, unlisted := p.columnsIn(tables)
 	getsChanges = getsChanges && c.next[config.ValueConverter] == ""
 	for _, alias := range definition.SplitList(c.next[definition.TransformsKey]) {
 		prefix := definition.TransformsKey + "." + alias + "."

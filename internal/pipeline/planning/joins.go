@@ -11,18 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/definition"
-	"github.com/millrace/millrace/internal/pipeline/stored"
 )
-
-// tablesNamed returns the indexes of the tables that a join or sum means by a name.
-func (p *planRun) tablesNamed(name string) (indexes []int) {
-	for i, t := range p.out.Tables {
-		if strings.HasSuffix("."+t.Source+"."+t.Table, "."+name) {
-			indexes = append(indexes, i)
-		}
-	}
-	return indexes
-}
 
 // addSums adds the tables that sums create.
 func (p *planRun) addSums() {
@@ -56,26 +45,8 @@ func (p *planRun) addSums() {
 	}
 }
 
-// existsAt reports whether a step can get the table with an index. The table of a sum exists only
-// behind that sum.
-func (p *planRun) existsAt(step definition.Step, table int) bool {
-	owner, isSum := p.owners[table]
-	if !isSum {
-		return true
-	}
-	for _, earlier := range (&stored.Pipeline{Spec: p.Spec}).Route("", step.Owner) {
-		if earlier.Label == step.Label {
-			break
-		}
-		if earlier.Owner == owner && earlier.SumTable() == p.surveyed[table].Table.Name {
-			return true
-		}
-	}
-	return false
-}
-
 // tryOperator checks the tables and columns of a join or sum, and adds a join's columns to its rows.
-func (p *planRun) tryOperator(step definition.Step, rows [][]mapping.Column) (problems []string) {
+func (p stepTrial) tryOperator(step definition.Step) (problems []string) {
 	need := func(table string, columns ...string) []int {
 		found, sources := p.tablesNamed(table), map[string]bool{}
 		if len(found) == 0 {
@@ -90,7 +61,7 @@ func (p *planRun) tryOperator(step definition.Step, rows [][]mapping.Column) (pr
 				problems = append(problems, fmt.Sprintf("Table %s has no key, which joins and sums need.", t.Table))
 			}
 			for _, column := range columns {
-				if rows[i] != nil && !hasColumn(rows[i], column) {
+				if p.rows[i] != nil && !hasColumn(p.rows[i], column) {
 					problems = append(problems, fmt.Sprintf("Table %s has no column %s.", t.Table, column))
 				}
 			}
@@ -100,7 +71,7 @@ func (p *planRun) tryOperator(step definition.Step, rows [][]mapping.Column) (pr
 	if table := step.Keys[definition.KeySumTable]; table != "" {
 		for _, i := range need(table, definition.SplitList(step.Keys["aggregate.by"]+","+step.Keys["aggregate.sum"])...) {
 			for _, column := range definition.SplitList(step.Keys["aggregate.sum"]) {
-				if p.kindOf(i, rows[i], column) == kindText {
+				if p.kindOf(i, p.rows[i], column) == kindText {
 					p.warnOfTypes(step, "The step adds up %s, which is text. It fails at a value that is no number.", column)
 				}
 			}
@@ -125,7 +96,7 @@ func (p *planRun) tryOperator(step definition.Step, rows [][]mapping.Column) (pr
 			root, own, _ := strings.Cut(pair, "=")
 			root, own = strings.TrimSpace(root), strings.TrimSpace(own)
 			rootColumns, columns = append(rootColumns, root), append(columns, own)
-			a, b := p.kindIn(step.Keys[definition.KeyJoinTable], rows, root), p.kindIn(step.Keys[prefix+".table"], rows, own)
+			a, b := p.kindIn(step.Keys[definition.KeyJoinTable], root), p.kindIn(step.Keys[prefix+".table"], own)
 			if a != b && a != "" && b != "" {
 				p.warnOfTypes(step, "The step joins %s, which is %s, with %s, which is %s.", root, a, own, b)
 			}
@@ -141,10 +112,10 @@ func (p *planRun) tryOperator(step definition.Step, rows [][]mapping.Column) (pr
 	}
 	for _, i := range need(step.Keys[definition.KeyJoinTable], rootColumns...) {
 		for _, name := range added {
-			if hasColumn(rows[i], name) {
+			if hasColumn(p.rows[i], name) {
 				problems = append(problems, fmt.Sprintf("Table %s has a column %s already.", p.out.Tables[i].Table, name))
-			} else if rows[i] != nil {
-				rows[i] = append(slices.Clip(rows[i]), mapping.Column{Name: name, Value: "1", Origin: "1"})
+			} else if p.rows[i] != nil {
+				p.rows[i] = append(slices.Clip(p.rows[i]), mapping.Column{Name: name, Value: "1", Origin: "1"})
 			}
 		}
 	}
@@ -152,14 +123,14 @@ func (p *planRun) tryOperator(step definition.Step, rows [][]mapping.Column) (pr
 }
 
 // kindIn is kindOf for the table that a join names.
-func (p *planRun) kindIn(table string, rows [][]mapping.Column, column string) string {
+func (p stepTrial) kindIn(table, column string) string {
 	if found := p.tablesNamed(table); len(found) > 0 {
-		return p.kindOf(found[0], rows[found[0]], column)
+		return p.kindOf(found[0], p.rows[found[0]], column)
 	}
 	return ""
 }
 
-func (p *planRun) warnOfTypes(step definition.Step, format string, args ...any) {
+func (p stepTrial) warnOfTypes(step definition.Step, format string, args ...any) {
 	p.add(api.SeverityWarning, step.Label, connectors.Finding{
 		Code: connectors.CodeStepFails, Message: fmt.Sprintf(format, args...), Fix: "Check the names of the columns.",
 	})

@@ -141,9 +141,16 @@ func (l *lineage) mask(step string, column plannedColumn) {
 	}
 }
 
+// maskCopyCheck finds the columns to which a source, a join or a sum copies values before their mask.
+type maskCopyCheck struct {
+	*planRun
+	// rows has the columns of each table behind a target's steps, or nil if they are unknown.
+	rows [][]mapping.Column
+}
+
 // checkMaskedCopies warns of columns that bring a target the values which a mapping masks in
-// another column. rows are the tables' sample rows behind all steps of the target.
-func (p *planRun) checkMaskedCopies(t definition.Target, rows [][]mapping.Column) {
+// another column.
+func (p maskCopyCheck) checkMaskedCopies(t definition.Target) {
 	l := lineage{copies: p.extractedColumns(), masked: map[plannedColumn]bool{}}
 	for _, step := range append(definition.StepsOf(definition.AnySource, "", p.Spec.Steps),
 		definition.StepsOf(definition.AnySource, t.Name, t.Steps)...) {
@@ -155,7 +162,7 @@ func (p *planRun) checkMaskedCopies(t definition.Target, rows [][]mapping.Column
 		}
 	}
 	for _, m := range l.missed {
-		row := rows[m.holder.table]
+		row := p.rows[m.holder.table]
 		arrives := row == nil || hasColumn(row, m.holder.name)
 		if arrives && slices.Contains(p.tablesFor(t), m.holder.table) {
 			p.warnOfMissedCopy(m)
@@ -163,7 +170,7 @@ func (p *planRun) checkMaskedCopies(t definition.Target, rows [][]mapping.Column
 	}
 }
 
-func (p *planRun) warnOfMissedCopy(m missedCopy) {
+func (p maskCopyCheck) warnOfMissedCopy(m missedCopy) {
 	name := func(c plannedColumn) string { return p.out.Tables[c.table].Table + "." + c.name }
 	finding := connectors.Finding{
 		Code: connectors.CodeUnmaskedCopy,
@@ -183,7 +190,7 @@ func (p *planRun) warnOfMissedCopy(m missedCopy) {
 }
 
 // maskedBy returns the existing columns that a step's mapping changes or removes by name.
-func (p *planRun) maskedBy(step definition.Step, copies []columnCopy) (columns []plannedColumn) {
+func (p maskCopyCheck) maskedBy(step definition.Step, copies []columnCopy) (columns []plannedColumn) {
 	if len(copies) == 0 {
 		return nil
 	}
@@ -206,7 +213,7 @@ func (p *planRun) maskedBy(step definition.Step, copies []columnCopy) (columns [
 }
 
 // extractedColumns returns the columns that sources of records take from other columns.
-func (p *planRun) extractedColumns() (copies []columnCopy) {
+func (p maskCopyCheck) extractedColumns() (copies []columnCopy) {
 	for _, s := range p.Sources {
 		for _, name := range slices.Sorted(maps.Keys(s.Columns)) {
 			for _, holder := range tabular.ColumnsContaining(name, s.Columns) {
@@ -222,7 +229,7 @@ func (p *planRun) extractedColumns() (copies []columnCopy) {
 }
 
 // joinedColumns returns the columns that a join copies into its root table.
-func (p *planRun) joinedColumns(step definition.Step) (copies []columnCopy) {
+func (p maskCopyCheck) joinedColumns(step definition.Step) (copies []columnCopy) {
 	for _, key := range slices.Sorted(maps.Keys(step.Keys)) {
 		prefix, isPart := strings.CutSuffix(key, ".on")
 		part, isJoin := strings.CutPrefix(prefix, "join.")
@@ -246,7 +253,7 @@ func (p *planRun) joinedColumns(step definition.Step) (copies []columnCopy) {
 }
 
 // groupedColumns returns the columns that a sum copies into its table.
-func (p *planRun) groupedColumns(step definition.Step) (copies []columnCopy) {
+func (p maskCopyCheck) groupedColumns(step definition.Step) (copies []columnCopy) {
 	for _, column := range definition.SplitList(step.Keys["aggregate.by"]) {
 		for _, holder := range []string{column, "group_key"} {
 			copies = append(copies, p.copiesBy(step, step.Keys[definition.KeySumTable], column, step.SumTable(), holder)...)
@@ -256,7 +263,9 @@ func (p *planRun) groupedColumns(step definition.Step) (copies []columnCopy) {
 }
 
 // copiesBy resolves the names of two tables within each source.
-func (p *planRun) copiesBy(step definition.Step, fromTable, original, toTable, holder string) (copies []columnCopy) {
+func (p maskCopyCheck) copiesBy(
+	step definition.Step, fromTable, original, toTable, holder string,
+) (copies []columnCopy) {
 	for _, from := range p.tablesNamed(fromTable) {
 		for _, to := range p.tablesNamed(toTable) {
 			if p.out.Tables[from].Source == p.out.Tables[to].Source {

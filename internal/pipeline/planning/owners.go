@@ -12,15 +12,6 @@ import (
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
-// recordDecides reports whether the target's record settles a table's collision with another
-// pipeline: the table exists, and this pipeline takes tables over, or has the table already.
-func (p *planRun) recordDecides(t definition.Target, table api.PlannedTable) bool {
-	return slices.ContainsFunc(table.Copies, func(c api.PlannedCopy) bool {
-		continues := !c.Load && !c.Repair
-		return c.Target == t.Name && c.Exists && (len(t.TakeOver) > 0 || continues)
-	})
-}
-
 // PrepareReverse is Reviser.Prepare for a pipeline back. The user's --reverse is the take-over of the
 // originals that an earlier cut-over has handed to the application.
 func (s *Planner) PrepareReverse(ctx context.Context, spec api.PipelineSpec, copies Copies) (*revision.Change, error) {
@@ -62,23 +53,4 @@ func (p *planRun) surveyRefused(ctx context.Context, m stored.Member) {
 	})
 	ofTables := slices.DeleteFunc(p.out.Problems[known:], func(x api.PipelineProblem) bool { return x.Table == "" })
 	p.out.Problems = p.out.Problems[:known+len(ofTables)]
-}
-
-// unalias gives a target the hosts of the first of the plan's own targets that is in the same database.
-// members has the target's connectors.
-func (p *planRun) unalias(ctx context.Context, t definition.Target, members []stored.Member) definition.Target {
-	for _, own := range p.Targets {
-		if own.Location == t.Location {
-			break
-		}
-		isAlike := own.Endpoint == t.Endpoint && own.Path == t.Path && !t.Endpoint.Target.Events
-		if isAlike && !p.Down[own.Name] &&
-			revision.SiteOf(own.Location, p.Next.Members, own.Name).IsAliasOf(ctx,
-				revision.SiteOf(t.Location, members, t.Name)) {
-			t.Location = t.On(own.Location)
-			t.Tunnel = own.Tunnel
-			break
-		}
-	}
-	return t
 }

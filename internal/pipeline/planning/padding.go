@@ -20,9 +20,10 @@ func (c copiedColumn) isPadded() bool {
 }
 
 // noteLastingPadding names the padding that config.TrimChar does not remove.
-func (p *planRun) noteLastingPadding(t definition.Target, columns []copiedColumn) {
+func (p answerCheck) noteLastingPadding() {
 	var undeclared, stepped []string
-	for _, c := range columns {
+	target := p.target.Name
+	for _, c := range p.columns {
 		reads := func(s definition.Step) bool {
 			return s.Applies(c.table.Database+"."+c.table.Name) && (s.Mapping == "" || strings.Contains(s.Mapping, c.Name))
 		}
@@ -30,32 +31,34 @@ func (p *planRun) noteLastingPadding(t definition.Target, columns []copiedColumn
 		case !c.isPadded():
 		case !c.source.DeclaresPadding(c.Column):
 			undeclared = append(undeclared, c.fullName())
-		case p.Next.End(t.Name).TrimsChar() && slices.ContainsFunc(p.Next.Route(c.source.Part, t.Name), reads):
+		case p.Next.End(target).TrimsChar() && slices.ContainsFunc(p.Next.Route(c.source.Part, target), reads):
 			stepped = append(stepped, c.fullName())
 		}
 	}
-	p.noteAnswers(t, "Arrays of domains, and formats other than canal-json, keep the padding of char(n) in", undeclared,
+	p.noteAnswers("Arrays of domains, and formats other than canal-json, keep the padding of char(n) in", undeclared,
 		"Compare rtrim(value).")
-	p.noteAnswers(t, "Steps get char(n) with its padding, which stays in new or renamed columns made of", stepped,
+	p.noteAnswers("Steps get char(n) with its padding, which stays in new or renamed columns made of", stepped,
 		"Trim such a value in the step, as in row.name.trim().")
 }
 
 // checkPadding names the columns that keep their padding, and refuses a mix of both forms.
-func (p *planRun) checkPadding(t definition.Target, columns []copiedColumn) {
+func (p answerCheck) checkPadding() {
 	var padded, lasting []string
-	for _, c := range columns {
+	for _, c := range p.columns {
 		if !c.isPadded() || !c.source.DeclaresPadding(c.Column) {
 			continue
 		}
 		padded = append(padded, c.fullName())
-		if c.copy.Exists && (t.Shape != definition.ShapeMirror || c.copy.Repair) {
+		if c.copy.Exists && (p.target.Shape != definition.ShapeMirror || c.copy.Repair) {
 			lasting = append(lasting, c.copy.Name)
 		}
 	}
-	sink, old := p.Next.End(t.Name), p.Old.End(t.Name)
-	changes, isChosen := sink.TrimsChar() != old.TrimsChar(), t.Config[config.TrimChar] != ""
+	sink, old := p.Next.End(p.target.Name), p.Old.End(p.target.Name)
+	changes, isChosen := sink.TrimsChar() != old.TrimsChar(), p.target.Config[config.TrimChar] != ""
 	refuse := func(message, fix string) {
-		p.add(api.SeverityError, t.Name, connectors.Finding{Code: connectors.CodeAnswersDiffer, Message: message, Fix: fix})
+		p.add(api.SeverityError, p.target.Name, connectors.Finding{
+			Code: connectors.CodeAnswersDiffer, Message: message, Fix: fix,
+		})
 	}
 	mix := "These tables keep their rows, and could get char(n) both with and without padding: " + definition.Enumerate(lasting) + "."
 	switch {
@@ -66,6 +69,6 @@ func (p *planRun) checkPadding(t definition.Target, columns []copiedColumn) {
 	case changes && len(lasting) > 0 && !isChosen:
 		refuse(mix, "Set "+expansion.SetTrimChar+` if their values have no trailing blanks, and otherwise "false".`)
 	case len(padded) > 0 && !sink.TrimsChar() && !isChosen:
-		p.add(api.SeverityNote, t.Name, expansion.PaddingFinding(t, padded, old.Name != ""))
+		p.add(api.SeverityNote, p.target.Name, expansion.PaddingFinding(p.target, padded, old.Name != ""))
 	}
 }

@@ -53,7 +53,7 @@ func TestCopiesKeepTheirPadding(t *testing.T) {
 			Change: change, surveyed: []connectors.SurveyedTable{{Table: table}},
 			out: &api.PipelinePlan{Tables: []api.PlannedTable{planned}},
 		}
-		p.checkPadding(p.Targets[0], p.copiedColumns(p.Targets[0]))
+		answerCheck{p, p.Targets[0], p.copiedColumns(p.Targets[0])}.checkPadding()
 		trims := change.Next.End("target").TrimsChar()
 		reviser.Renew(t.Context(), change)
 		if trims != c.trims || change.Next.End("target").TrimsChar() != c.trims || (Refusal(p.out) != nil) != c.refused {

@@ -10,19 +10,13 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
-	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
-	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/format/tabular"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/expansion"
 	"github.com/millrace/millrace/internal/pipeline/revision"
 	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
-	"github.com/millrace/millrace/internal/pipeline/wording"
-	"github.com/millrace/millrace/internal/telemetry/health"
-	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // PlanTime is below the timeouts of REST and its client.
@@ -72,37 +66,9 @@ func Refusal(plan *api.PipelinePlan) error {
 		plan.Name, strings.Join(lines, "\n"))
 }
 
-// planRun collects a plan.
-type planRun struct {
-	*revision.Change
-	out *api.PipelinePlan
-	// wordings has the wordings that problems have needed, by the names of their members.
-	wordings map[string]wording.Wording
-	// surveyed has one entry for each of out.Tables.
-	surveyed []connectors.SurveyedTable
-	// owners has the target for each index of a table that only this target's steps create.
-	owners map[int]string
-
-	// These checks keep facts from one phase of the plan for a later one.
-	owned     ownedCopies
-	oldValues oldValueCheck
-	contexts  contextCheck
-}
-
 // planContext returns the context for calls of connectors.
 func (s *Planner) planContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(s.live.WithHome(ctx), PlanTime)
-}
-
-// tablesFor returns the indexes of the tables that a target gets.
-func (p *planRun) tablesFor(t definition.Target) (indexes []int) {
-	selected := definition.Matcher(t.Tables...)
-	for i, table := range p.out.Tables {
-		if cmp.Or(p.owners[i], t.Name) == t.Name && (len(t.Tables) == 0 || selected(table.Table)) {
-			indexes = append(indexes, i)
-		}
-	}
-	return indexes
 }
 
 // PlanChange checks a prepared change against its systems. It changes nothing there.
@@ -141,7 +107,7 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 			s.listChoosableTables(ctx, p, m, problems)
 		case len(problems) > 0:
 		case len(check.outage) > 0:
-			p.placeDown(m, p.wordingOf(m).DescribeRefusal(check.outage[0]).Message)
+			placement{p, m}.placeDown(p.wordingOf(m).DescribeRefusal(check.outage[0]).Message)
 		case m.Role == api.RoleSource:
 			err = m.Call(func(plugin *connectors.Plugin, resolved definition.Settings) error {
 				return p.survey(ctx, m, plugin, resolved)
@@ -151,7 +117,7 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 				break
 			}
 			err = m.Call(func(plugin *connectors.Plugin, resolved definition.Settings) error {
-				return p.place(ctx, m, plugin, resolved)
+				return placement{p, m}.place(ctx, plugin, resolved)
 			})
 		}
 		if err != nil {
@@ -165,12 +131,12 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 			p.tryComparisonLogin(ctx, m)
 		}
 		if m.Role == api.RoleTarget && len(p.Targets) > 1 && (len(problems) > 0 || err != nil) {
-			p.placeUnchecked(p.Target(m.Part))
+			placement{p, m}.placeUnchecked()
 		}
 	}
 	if Refusal(p.out) == nil {
 		p.checkPatterns()
-		p.checkRecordTables()
+		recordCheck{p}.checkRecordTables()
 		p.oldValues = s.newOldValueCheck(ctx, c)
 		p.checkSteps(ctx)
 		p.checkProtection()
@@ -187,50 +153,25 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 		p.out.Calls = forecast{p}.calls()
 		p.noteLaterCalls()
 		s.notePolledTables(p)
-		p.checkEventGaps()
+		continuityCheck{p}.checkEventGaps()
 		s.checkUndelivered(ctx, p)
 		p.checkUnmaskable()
-		p.checkContinuityRelease(s.cluster.KnowsContext)
+		continuityCheck{p}.checkContinuityRelease(s.cluster.KnowsContext)
 		s.checkHeldBack(ctx, p)
 		s.checkTransactions(ctx, p)
 		p.checkPastRows()
 		s.checkExcludedTables(ctx, p)
-		p.checkHostAliases(ctx)
+		collisions := collisionCheck{p}
+		collisions.checkHostAliases(ctx)
 		p.checkApplications(ctx)
 		p.checkAnswers(ctx)
 		p.checkEnums()
-		p.checkCollisions(ctx, s.foreignCopies(ctx, p))
+		collisions.checkCollisions(ctx, s.foreignCopies(ctx, collisions))
 		s.checkReaders(p)
 	}
 	p.owned.report(p)
 	p.finishProblems()
 	return p.out
-}
-
-// add adds findings to the plan. part names a source, target or step, or a key of the file.
-func (p *planRun) add(severity, part string, findings ...connectors.Finding) {
-	for _, f := range findings {
-		f.Fix, f.PipelineFix = cmp.Or(f.PipelineFix, f.Fix), ""
-		if f.Action == connectors.ActionExclude { // no command can change a pipeline that is only planned
-			f.Fix, f.Action = strings.TrimPrefix(f.Fix+", or add the table to exclude", ", or "), ""
-		}
-		problem := api.PipelineProblem{
-			Severity: severity, Code: string(f.Code), Action: string(f.Action), Part: part, Table: f.Table,
-			Message: f.Message, Routine: f.Routine, Fix: health.Advisor{Pipeline: p.Spec.Name}.Fix(f),
-		}
-		if f.Mentions != (configdef.Mentions{}) && p.Next.End(part).Name != "" {
-			problem = p.wordingOf(p.Next.End(part)).WordProblem(problem, f.Mentions)
-		}
-		problem.Message = tabular.NamePipeline(problem.Message, p.Spec.Name)
-		p.out.Problems = append(p.out.Problems, problem)
-	}
-}
-
-// addFrom adds the findings of a connector, which has seen resolved secrets.
-func (p *planRun) addFrom(m stored.Member, severity string, findings []connectors.Finding) {
-	for _, f := range findings {
-		p.add(severity, m.Part, f.Redact(config.NewRedactor(m.Config).Text))
-	}
 }
 
 // survey adds the tables of a source.
@@ -286,115 +227,6 @@ func (p *planRun) survey(
 	return nil
 }
 
-// place adds the copies of all tables in a target.
-func (p *planRun) place(
-	ctx context.Context, m stored.Member, plugin *connectors.Plugin, resolved definition.Settings,
-) (err error) {
-	t := p.Target(m.Part)
-	indexes := p.tablesFor(t)
-	plans, surveyed := make([]connectors.TargetPlan, len(indexes)), make([]connectors.SurveyedTable, len(indexes))
-	for n, i := range indexes {
-		surveyed[n] = p.surveyed[i]
-	}
-	if plugin.Kind != connectors.KindSink {
-		return fmt.Errorf("the class %s is not a sink", plugin.Class)
-	}
-	if sink, ok := plugin.NewSink().(connectors.TargetPlanner); ok && !t.Endpoint.Target.Events {
-		if plans, err = sink.PlanTargets(ctx, m.WithOwner(resolved), surveyed); err != nil {
-			return fmt.Errorf("cannot plan the copies: %w", err)
-		}
-	}
-	names := p.NamingOf(t)
-	var existing, foreign []string
-	severity, wasCopied := severityOf(plans), definition.Selection(p.Old.Spec)
-	for n, plan := range plans {
-		table := &p.out.Tables[indexes[n]]
-		planned := api.PlannedCopy{
-			Target: m.Part, Name: cmp.Or(plan.Name, names.Name(table.Source, table.Table)), Exists: plan.Exists,
-			Load: p.LoadsCopy(t, p.Next.InputOf(table.Table)), Query: config.NewRedactor(m.Config).Text(plan.Query),
-		}
-		if step := p.topicChooser(t, table.Table); step != "" {
-			planned.Name = "(topics chosen by " + step + ")"
-		}
-		if !wasCopied(p.Next.InputOf(table.Table)) && !p.loadsOnly(*table) && t.Loads() {
-			planned.Load = true // the source loads an added table without a request
-		}
-		if slices.Contains(p.Repaired, t.Name) && !planned.Load {
-			planned.Repair = plan.Exists && hasOwnKey(p.surveyed[indexes[n]].Table)
-			planned.Load = !planned.Repair
-		}
-		for _, column := range plan.Columns {
-			column.SourceType = p.Next.End(table.Source).ShownType(column.SourceType)
-			planned.Columns = append(planned.Columns, api.PlannedColumn(column))
-		}
-		table.Copies = append(table.Copies, planned)
-		isChanged := planned.Load || p.Old.Member(m.Name).Name == ""
-		findings := p.owned.take(m.Part, planned.Name, isChanged, plan.Findings)
-		for _, f := range findings {
-			p.addFrom(m, installationPlanner{p, m}.severityOf(table, f, severity), []connectors.Finding{f})
-		}
-		if len(findings) < len(plan.Findings) { // no load will replace its rows
-			continue
-		}
-		isLoaded := !slices.Contains(p.Repaired, t.Name) && p.Old.Member(m.Name).Name == ""
-		if m.HasInstalledSchema() && p.ContinuesDatabase(p.Old, m) {
-			plan.Foreign = false // the sink refuses the rows of an added table
-		}
-		replacesRows := plan.Exists && (plan.Foreign || !m.HasInstalledSchema())
-		if plan.Foreign && !t.Overwrites() {
-			foreign = append(foreign, planned.Name)
-		} else if replacesRows && isLoaded && !p.loadsOnly(*table) {
-			existing = append(existing, planned.Name)
-		}
-	}
-	if len(foreign) > 0 {
-		fix := "Choose another database or schema. To replace the rows, use --replace or on_existing: replace. " +
-			"If they come from a backup of the source, use --adopt or on_existing: adopt."
-		if m.HasInstalledSchema() {
-			fix = "If the application's installer has written them, use --replace or on_existing: replace, and the " +
-				"source's rows take their place. Otherwise choose another database."
-		}
-		p.add(api.SeverityError, m.Part, connectors.Finding{
-			Code:    connectors.CodeTargetHasRows,
-			Message: "These tables have rows that Millrace has not written: " + definition.Enumerate(foreign) + ".",
-			Fix:     fix,
-		})
-	}
-	if len(existing) > 0 {
-		p.add(api.SeverityWarning, m.Part, connectors.Finding{
-			Code:    connectors.CodeTargetHasRows,
-			Message: "These tables exist, and the load replaces their rows: " + definition.Enumerate(existing) + ".",
-			Fix: "To keep them as they are, choose another database or schema, or add routes. Rows of another shape " +
-				"move to a table NAME__old_HASH.",
-		})
-	}
-	return nil
-}
-
-// placeUnchecked lists a target whose check has failed, which would seem to get no table.
-func (p *planRun) placeUnchecked(t definition.Target) {
-	names := p.NamingOf(t)
-	for _, i := range p.tablesFor(t) {
-		table := &p.out.Tables[i]
-		table.Copies = append(table.Copies, api.PlannedCopy{Target: t.Name, Name: names.Name(table.Source, table.Table)})
-	}
-}
-
-// hasOwnKey reports whether a table has a key, and not only the numbers that its source gives to rows.
-func hasOwnKey(t *record.Table) bool {
-	return t.HasKey() && !slices.ContainsFunc(t.Key, func(at int) bool { return t.Columns[at].Name == contract.RowColumn })
-}
-
-// severityOf returns the severity of a target's findings. They are errors if the target would get no table at all.
-func severityOf(plans []connectors.TargetPlan) string {
-	for _, plan := range plans {
-		if plan.Exists || !slices.ContainsFunc(plan.Findings, func(f connectors.Finding) bool { return f.Table != "" }) {
-			return api.SeverityWarning
-		}
-	}
-	return api.SeverityError
-}
-
 // checkPatterns reports patterns that match no table. For a step that is an error, because a misspelled name would let
 // the table pass unmasked.
 func (p *planRun) checkPatterns() {
@@ -442,112 +274,4 @@ func (p *planRun) checkPatterns() {
 		p.checkTypeMatches(t)
 		p.checkLayoutMatches(t)
 	}
-}
-
-// stepSeverity returns the severity of a step that does not fit the tables.
-func (p *planRun) stepSeverity() string {
-	if len(p.out.Tables) == 0 || p.Next.ID == p.Old.ID && !p.ChangesSteps() { // the table may not exist yet, or no longer
-		return api.SeverityWarning
-	}
-	return api.SeverityError
-}
-
-// checkHostAliases finds a target that is the source's database under another address.
-func (p *planRun) checkHostAliases(ctx context.Context) {
-	for _, s := range p.Sources {
-		for _, t := range p.Targets {
-			if !p.Down[t.Name] && definition.Overlaps(s, t) && !s.SharesServer(t.Location) &&
-				revision.SiteOf(s.Location, p.Next.Members, s.Name).IsAliasOf(ctx,
-					revision.SiteOf(t.Location, p.Next.Members, t.Name)) {
-				p.add(api.SeverityError, t.Name, connectors.Finding{
-					Code:    connectors.CodeTargetIsSource,
-					Message: fmt.Sprintf("The target has the server and the database of the source %q.", s.Name),
-					Fix:     "Choose another database, or write the host and the port in the same way in both URLs.",
-				})
-			}
-		}
-	}
-}
-
-// locate identifies a table of a target across pipelines.
-func locate(t definition.Target, name string) string {
-	if locate := t.Endpoint.Target.Locate; locate != nil {
-		name = locate(&t.Address, t.Config, name)
-	}
-	return fmt.Sprintf("%q", append(t.Servers(), t.Endpoint.Class, t.Path, name))
-}
-
-// foreignCopies describes the tables that other pipelines write, by their locations.
-func (s *Planner) foreignCopies(ctx context.Context, p *planRun) map[string]string {
-	owners := map[string]string{}
-	for _, other := range s.live.All() {
-		d, err := definition.Define(other.Spec)
-		if err != nil || other.Spec.Name == p.Spec.Name {
-			continue
-		}
-		tables := append(s.live.Observe(other).Tables(), p.sharedWith(d)...)
-		for _, t := range d.Targets {
-			t, names := p.unalias(ctx, t, other.Members), d.NamingOf(t)
-			for _, table := range tables {
-				if !t.Endpoint.Target.Events && other.Delivers(t.Name, table.Table) {
-					owners[locate(t, names.Name(table.Source, table.Table))] = table.Table + " of pipeline " + other.Spec.Name
-				}
-			}
-		}
-	}
-	return owners
-}
-
-// sharedWith returns the planned tables that another pipeline copies too. That one reports none while it is down.
-func (p *planRun) sharedWith(other *definition.Definition) (shared []api.PipelineTable) {
-	selected, names := definition.Selection(other.Spec), p.SourceNames()
-	for _, table := range p.out.Tables {
-		own := p.Sources[slices.Index(names, table.Source)]
-		for _, s := range other.Sources {
-			if s.SharesServer(own.Location) && s.Path == own.Path && selected(table.Table) {
-				shared = append(shared, api.PipelineTable{Source: s.Name, Table: table.Table})
-			}
-		}
-	}
-	return shared
-}
-
-// checkCollisions refuses two writers of one target table, unless they are shards. Each would delete the other's rows.
-func (p *planRun) checkCollisions(ctx context.Context, foreign map[string]string) {
-	owners := map[string]string{}
-	for _, t := range p.Targets {
-		if t.Endpoint.Target.Events {
-			continue
-		}
-		t, names, shards := p.unalias(ctx, t, p.Next.Members), p.NamingOf(t), map[string]bool{}
-		for _, i := range p.tablesFor(t) {
-			table := p.out.Tables[i]
-			name := names.Name(table.Source, table.Table)
-			location, writer := locate(t, name), fmt.Sprintf("%s (%s to %s)", table.Table, table.Source, t.Name)
-			owner, taken := owners[location]
-			if !taken && !p.recordDecides(t, table) {
-				owner, taken = foreign[location]
-			}
-			if taken && !shards[location] {
-				p.add(api.SeverityError, t.Name, connectors.Finding{
-					Code:    connectors.CodeNameConflict,
-					Table:   table.Table,
-					Message: fmt.Sprintf("%s and %s would both be written to %s.", owner, writer, name),
-					Fix:     "Add a route that renames one of them. To merge shards within one pipeline, set shard_column.",
-				})
-			}
-			owners[location], shards[location] = writer, p.Spec.ShardColumn != ""
-		}
-	}
-}
-
-func (p *planRun) note(part, message string) {
-	p.out.Problems = append(p.out.Problems, api.PipelineProblem{Severity: api.SeverityNote, Part: part, Message: message})
-}
-
-// noteRoutine adds a note that every pipeline with such a part gets.
-func (p *planRun) noteRoutine(part, message string) {
-	p.out.Problems = append(p.out.Problems, api.PipelineProblem{
-		Severity: api.SeverityNote, Part: part, Message: message, Routine: true,
-	})
 }

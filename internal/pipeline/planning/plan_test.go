@@ -94,7 +94,8 @@ func TestPlanFindsTheSourceBehindASocket(t *testing.T) {
 		p := planRun{out: &api.PipelinePlan{}, Change: &revision.Change{Blueprint: expansion.NewBlueprint(fixture.Define(t,
 			fixture.Parse(t, file)))}}
 		p.Next = &stored.Pipeline{}
-		if p.checkHostAliases(t.Context()); (Refusal(p.out) != nil) != same {
+		collisionCheck{&p}.checkHostAliases(t.Context())
+		if (Refusal(p.out) != nil) != same {
 			t.Errorf("%s: %v", socket, p.out.Problems)
 		}
 	}
@@ -170,7 +171,8 @@ func TestPlanKnowsTheStepThatChoosesTopics(t *testing.T) {
 	} {
 		next := fixture.Healing(t, fmt.Sprintf(`{pipeline: p, sources: [{url: 'postgres://u@db/a'}],
 			targets: [{url: 'kafka:///', steps: [{tables: [outbox], mapping: %q}]}]}`, text))
-		p, kafka := planRun{Change: &revision.Change{Next: next}}, fixture.Define(t, next.Spec).Targets[0]
+		p := placement{planRun: &planRun{Change: &revision.Change{Next: next}}}
+		kafka := fixture.Define(t, next.Spec).Targets[0]
 		if got := p.topicChooser(kafka, "public.outbox"); got != want || p.topicChooser(kafka, "public.t") != "" {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}

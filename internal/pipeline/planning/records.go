@@ -15,8 +15,11 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
+// recordCheck checks the sources of records, which cannot read all their rows again.
+type recordCheck struct{ *planRun }
+
 // checkRecordTables says which rows a change cannot load.
-func (p *planRun) checkRecordTables() {
+func (p recordCheck) checkRecordTables() {
 	for _, m := range p.Next.With(api.RoleSource) {
 		if m.Reloads() == connectors.ReloadsAll {
 			continue
@@ -57,13 +60,13 @@ func (p *planRun) checkRecordTables() {
 }
 
 // readsFromStart reports whether a source gets a new connector that reads all kept records.
-func (p *planRun) readsFromStart(source stored.Member) bool {
+func (p recordCheck) readsFromStart(source stored.Member) bool {
 	return source.Reloads() == connectors.ReloadsKept && p.Old.Member(source.Name).Name == ""
 }
 
 // checkRestartedSum refuses a sum that would start from zero, and overwrite the totals of earlier
 // rows.
-func (p *planRun) checkRestartedSum(source stored.Member, table int, c api.PlannedCopy) {
+func (p recordCheck) checkRestartedSum(source stored.Member, table int, c api.PlannedCopy) {
 	t := p.out.Tables[table]
 	input := slices.IndexFunc(p.out.Tables, func(in api.PlannedTable) bool {
 		return in.Source == t.Source && in.Table == p.Next.InputOf(t.Table)
@@ -82,7 +85,7 @@ func (p *planRun) checkRestartedSum(source stored.Member, table int, c api.Plann
 }
 
 // checkNewKey warns of another key for the existing copies of a source's tables.
-func (p *planRun) checkNewKey(m stored.Member) {
+func (p recordCheck) checkNewKey(m stored.Member) {
 	for _, old := range p.Old.With(api.RoleSource) {
 		if old.Part == m.Part && old.Config[connectors.TableKeyKey] != m.Config[connectors.TableKeyKey] {
 			p.add(api.SeverityWarning, m.Part, connectors.Finding{
@@ -112,7 +115,7 @@ func forgottenTypes(c *revision.Change, source stored.Member, planned []api.Pipe
 	}}
 }
 
-func (p *planRun) warnOfKeptRows(m stored.Member, tables []string, format string) {
+func (p recordCheck) warnOfKeptRows(m stored.Member, tables []string, format string) {
 	if len(tables) > 0 {
 		p.add(api.SeverityWarning, m.Part, connectors.Finding{
 			Code: connectors.CodeNoReload, Message: fmt.Sprintf(format, definition.Enumerate(tables)),
@@ -126,7 +129,7 @@ func (p *planRun) loadsOnly(t api.PlannedTable) bool {
 }
 
 // checkRecordLoops refuses a target whose topics or files a source would read again, without end.
-func (p *planRun) checkRecordLoops() {
+func (p recordCheck) checkRecordLoops() {
 	for _, s := range p.Sources {
 		for _, t := range p.Targets {
 			_, sameSystem := s.Endpoint.Scheme(t.Scheme.Name)
@@ -147,7 +150,7 @@ func (p *planRun) checkRecordLoops() {
 var pathWildcards = strings.NewReplacer(`\*`, ".*", `\+`, "[^/]*", "#", ".*", ">", ".*", ",", "|")
 
 // firstLooping returns a topic or file of a target that a source reads, or "".
-func (p *planRun) firstLooping(s definition.Source, t definition.Target) string {
+func (p recordCheck) firstLooping(s definition.Source, t definition.Target) string {
 	read, can := s.Path, t.Endpoint.Target
 	switch {
 	case can.Log: // a source reads all files below its directory

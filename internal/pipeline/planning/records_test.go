@@ -25,7 +25,7 @@ func TestPlanWarnsOfForgottenTypes(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := &planRun{Change: change, out: &api.PipelinePlan{Problems: c.notes}}
-		p.checkRecordTables()
+		recordCheck{p}.checkRecordTables()
 		if got := p.out.Problems[len(c.notes):]; len(got) != c.want {
 			t.Errorf("%+v: got the warnings %+v", c, got)
 		}

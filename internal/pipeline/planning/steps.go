@@ -20,55 +20,64 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
-// missingColumn begins the cause of a failure. The name of the column follows.
-const missingColumn = "there is no column "
-
-// checkSteps runs an invented row of each table through the steps. The compiler does not know the
+// stepTrial runs an invented row of each table through the steps. The compiler does not know the
 // columns, so it accepts a mapping such as row.email, which would fail at the first row.
+type stepTrial struct {
+	*planRun
+	// rows has the row of each table behind the steps that were tried. It is nil once the table's
+	// columns are unknown.
+	rows [][]mapping.Column
+}
+
+// hiding returns the check of hidden columns at the trial's present step.
+func (p stepTrial) hiding() hidingCheck { return hidingCheck(p) }
+
+// checkSteps tries the steps on the way to each target, and runs the checks that need their results.
 func (p *planRun) checkSteps(ctx context.Context) {
-	rows := make([][]mapping.Column, len(p.surveyed)) // nil once the columns are unknown
+	shared := stepTrial{p, make([][]mapping.Column, len(p.surveyed))}
 	for i, t := range p.surveyed {
 		if !t.Unsampled {
-			rows[i] = sampleRow(t.Table)
+			shared.rows[i] = sampleRow(t.Table)
 		}
 	}
-	p.checkSourceLists(ctx, rows)
-	p.trySteps(ctx, definition.StepsOf(definition.AnySource, "", p.Spec.Steps), rows)
+	shared.hiding().checkSourceLists(ctx)
+	shared.trySteps(ctx, definition.StepsOf(definition.AnySource, "", p.Spec.Steps))
 	for _, t := range p.Targets {
-		own := slices.Clone(rows)
-		p.trySteps(ctx, definition.StepsOf(definition.AnySource, t.Name, t.Steps), own)
-		p.checkMaskedCopies(t, own)
-		p.checkTargetLists(t, own)
-		p.checkCondition(t, own)
-		p.checkTemplates(t, own)
+		own := stepTrial{p, slices.Clone(shared.rows)}
+		own.trySteps(ctx, definition.StepsOf(definition.AnySource, t.Name, t.Steps))
+		maskCopyCheck{p, own.rows}.checkMaskedCopies(t)
+		own.hiding().checkTargetLists(t)
+		expressions := expressionCheck{p, t, own.rows}
+		expressions.checkCondition()
+		expressions.checkTemplates()
 		p.oldValues.checkWholeChanges(p, t)
-		p.checkOrderColumns(t.Name, t.OrderBy, p.tablesFor(t), own)
+		own.checkOrderColumns(t.Name, t.OrderBy, p.tablesFor(t))
 	}
 }
 
 // trySteps replaces the rows by the results of steps.
-func (p *planRun) trySteps(ctx context.Context, steps []definition.Step, rows [][]mapping.Column) {
+func (p stepTrial) trySteps(ctx context.Context, steps []definition.Step) {
 	for _, step := range steps {
 		if step.OrderBy != nil {
-			p.checkOrderColumns(step.Label, step.OrderBy, p.tablesThrough(step), rows)
+			p.checkOrderColumns(step.Label, step.OrderBy, p.tablesThrough(step))
 		}
-		p.oldValues.checkMapping(p, step)
-		p.checkStepLists(step, rows)
+		p.oldValues.checkMapping(p.planRun, step)
+		p.hiding().checkStepLists(step)
 		var problems []string
 		m, err := mapping.Compile(step.Mapping, definition.SampleCostMax)
 		if err == nil && m.OnRows() {
-			typePlanner{p, rows}.checkMapping(step)
+			typePlanner{p.planRun, p.rows}.checkMapping(step)
 		}
 		switch {
 		case step.Keys[definition.KeyJoinTable] != "" || step.Keys[definition.KeySumTable] != "":
-			problems = p.tryOperator(step, rows)
+			problems = p.tryOperator(step)
 		case err == nil && m.OnRows() && step.Keys[definition.KeyMapping+".deletes"] == "":
-			problems = p.tryMapping(ctx, step, m, rows)
+			problems = p.tryMapping(ctx, step, m)
 		default:
-			p.checkMappingNames(step, rows, nil)
+			p.hiding().checkMappingNames(step, nil)
 			for i, t := range p.out.Tables {
 				if step.Applies(t.Table) {
-					rows[i] = nil
+					p.rows[i] = nil
 				}
 			}
 		}
@@ -83,43 +92,33 @@ func (p *planRun) trySteps(ctx context.Context, steps []definition.Step, rows []
 }
 
 // tryMapping replaces the rows by a step's results, and returns the step's problems.
-func (p *planRun) tryMapping(ctx context.Context, step definition.Step, m *mapping.Mapping, rows [][]mapping.Column,
-) (problems []string) {
+func (p stepTrial) tryMapping(ctx context.Context, step definition.Step, m *mapping.Mapping) (problems []string) {
 	var checked []string // by maskFailure
 	if len(step.Tables) > 0 {
 		checked = slices.DeleteFunc(slices.Clone(m.Usage().Masked), func(name string) bool {
-			return p.isDroppedColumn(step, name)
+			return p.hiding().isDroppedColumn(step, name)
 		})
 	}
-	p.checkMappingNames(step, rows, checked)
+	p.hiding().checkMappingNames(step, checked)
 	applies, failed := definition.Matcher(step.Tables...), map[string][]string{}
 	for i, t := range p.out.Tables {
 		if len(step.Tables) > 0 && !applies(t.Table) || !p.existsAt(step, i) {
 			continue
 		}
-		if rows[i] == nil {
+		if p.rows[i] == nil {
 			continue
 		}
 		table := p.surveyed[i].Table
-		action, row, err := m.ApplyRow(ctx, &mapping.Change{Op: "insert", Table: table.Name, Row: rows[i]})
-		cause := certainFailure(err)
+		action, row, err := m.ApplyRow(ctx, &mapping.Change{Op: "insert", Table: table.Name, Row: p.rows[i]})
+		failure := certainFailure(err)
 		if action == mapping.Replace {
-			cause = maskFailure(checked, m, table, rows[i], row)
+			failure = maskFailure(checked, m, table, p.rows[i], row)
 		}
-		column, isMissing := strings.CutPrefix(cause, missingColumn)
-		if isMissing && slices.Contains(m.Usage().Overwritten, column) && p.isDroppedColumn(step, column) {
-			cause = "" // checkMappingNames warns of it
-		}
-		if cause != "" {
-			cause += "."
-			if isMissing {
-				existing, _ := p.columnsIn(rows, []int{i})
-				cause += suggestName(column, existing)
-			}
+		if cause := p.describeFailure(failure, step, m, i); cause != "" {
 			failed[cause] = append(failed[cause], t.Table)
 		}
 		if action != mapping.Keep && !m.IsFilter() {
-			rows[i] = withValues(row)
+			p.rows[i] = withValues(row)
 		}
 	}
 	for _, cause := range slices.Sorted(maps.Keys(failed)) {
@@ -128,28 +127,56 @@ func (p *planRun) tryMapping(ctx context.Context, step definition.Step, m *mappi
 	return problems
 }
 
+// stepFailure says why a mapping fails for a table. The zero value means that it does not fail.
+type stepFailure struct {
+	cause string
+	// missing is the name of the column that the table lacks, if that is the cause.
+	missing string
+}
+
+func missingColumn(name string) stepFailure {
+	return stepFailure{cause: "there is no column " + name, missing: name}
+}
+
+// describeFailure returns the sentences about a failure for the table with an index. It returns "" if
+// there is nothing to report.
+func (p stepTrial) describeFailure(f stepFailure, step definition.Step, m *mapping.Mapping, table int) string {
+	switch {
+	case f.cause == "":
+		return ""
+	case f.missing == "":
+		return f.cause + "."
+	case slices.Contains(m.Usage().Overwritten, f.missing) && p.hiding().isDroppedColumn(step, f.missing):
+		return "" // checkMappingNames warns of it
+	}
+	existing, _ := p.hiding().columnsIn([]int{table})
+	return f.cause + "." + suggestName(f.missing, existing)
+}
+
 func hasColumn(row []mapping.Column, name string) bool {
 	return slices.ContainsFunc(row, func(c mapping.Column) bool { return c.Name == name })
 }
 
-// maskFailure says why a mask would fail or miss its column, or returns "". The table must have the
-// required columns.
-func maskFailure(required []string, m *mapping.Mapping, t *record.Table, before, after []mapping.Column) string {
+// maskFailure says why a mask would fail or miss its column. The table must have the required columns.
+func maskFailure(required []string, m *mapping.Mapping, t *record.Table, before, after []mapping.Column) stepFailure {
 	for _, name := range m.Usage().Masked {
 		isKey := slices.ContainsFunc(t.RecordKey(), func(at int) bool { return t.Columns[at].Name == name })
 		kept := slices.ContainsFunc(after, func(c mapping.Column) bool { return c.Name == name && c.Origin != nil })
 		switch {
 		case slices.Contains(required, name) && !hasColumn(before, name):
-			return missingColumn + name
+			return missingColumn(name)
 		case slices.ContainsFunc(before, func(c mapping.Column) bool {
 			return strings.EqualFold(c.Name, name) && !slices.Contains(m.Usage().Masked, c.Name)
 		}):
-			return "a column differs from " + name + " only in case, and would pass unmasked"
+			return stepFailure{cause: "a column differs from " + name + " only in case, and would pass unmasked"}
 		case isKey && !kept && !m.UsesOp():
-			return "a change of the key column " + name + " needs transform.mapping.deletes=true in the step's config"
+			return stepFailure{
+				cause: "a change of the key column " + name +
+					" needs transform.mapping.deletes=true in the step's config",
+			}
 		}
 	}
-	return ""
+	return stepFailure{}
 }
 
 // checkStepsBehindKafka reports the masks that run outside the source, whose topic then has the values.
@@ -248,14 +275,14 @@ func (p *planRun) hasCopies(t definition.Target) bool {
 }
 
 // certainFailure describes a mapping's error, unless invented values may have caused it.
-func certainFailure(err error) string {
+func certainFailure(err error) stepFailure {
 	if missing, ok := errors.AsType[*mapping.MissingColumnError](err); ok {
-		return missingColumn + missing.Column
+		return missingColumn(missing.Column)
 	}
 	if errors.Is(err, mapping.ErrNotARow) {
-		return "the mapping returns a single value, but must return a row, true or false"
+		return stepFailure{cause: "the mapping returns a single value, but must return a row, true or false"}
 	}
-	return ""
+	return stepFailure{}
 }
 
 func sampleRow(t *record.Table) []mapping.Column {

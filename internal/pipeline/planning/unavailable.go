@@ -2,15 +2,12 @@ package planning
 
 import (
 	"context"
-	"fmt"
 	"reflect"
 	"sync"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/revision"
-	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
 // An edit, such as a new mask, must not wait for a target that is down. So the plan leaves out the
@@ -60,26 +57,4 @@ func (s *Planner) checkKeptTargets(ctx context.Context, c *revision.Change) map[
 		}
 	}
 	return checks
-}
-
-// placeDown lists the copies in a target that is down, and warns of it.
-func (p *planRun) placeDown(m stored.Member, cause string) {
-	if p.Down == nil {
-		p.Down = map[string]bool{}
-	}
-	p.Down[m.Part] = true
-	p.add(api.SeverityWarning, m.Part, connectors.Finding{
-		Code:    connectors.CodeCheckFailed,
-		Message: fmt.Sprintf("The plan has not checked the target, which is unavailable: %s", cause),
-		Fix: "The edit can be applied now. The target keeps its present values until it returns, and then " +
-			"catches up.",
-	})
-	t := p.Target(m.Part)
-	names := p.NamingOf(t)
-	for _, i := range p.tablesFor(t) {
-		table := &p.out.Tables[i]
-		planned := api.PlannedCopy{Target: t.Name, Name: names.Name(table.Source, table.Table)}
-		planned.Load = p.LoadsCopy(t, p.Next.InputOf(table.Table))
-		table.Copies = append(table.Copies, planned)
-	}
 }
