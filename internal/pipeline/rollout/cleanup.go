@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/pipeline/live"
 	"github.com/millrace/millrace/internal/pipeline/planning"
 	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
@@ -36,8 +37,14 @@ func (s *Runner) forgetContracts(ctx context.Context, name string) {
 	}
 }
 
+// topicCleaner removes the topics and records that a pipeline no longer needs.
+type topicCleaner struct {
+	cluster stored.Cluster
+	live    *live.Pipelines
+}
+
 // strandedReaders names the connectors that still read a topic of deleted members.
-func (s *Runner) strandedReaders(topic string) (left []api.Leftover) {
+func (s topicCleaner) strandedReaders(topic string) (left []api.Leftover) {
 	for _, reader := range s.cluster.Readers(topic) {
 		left = append(left, api.Leftover{
 			Message: fmt.Sprintf("Topic %s gets no more records. It stays, because connector %s reads it.", topic, reader),
@@ -95,7 +102,7 @@ func sourceLeftovers(m stored.Member) (left []api.Leftover) {
 }
 
 // releaseTopics deletes the topics of deleted connectors if remove is set. It returns the topics that remain.
-func (s *Runner) releaseTopics(ctx context.Context, p *stored.Pipeline, remove bool) (left []api.Leftover) {
+func (s topicCleaner) releaseTopics(ctx context.Context, p *stored.Pipeline, remove bool) (left []api.Leftover) {
 	ctx, cancel := context.WithTimeout(ctx, kafka.TopicChangeLimit)
 	defer cancel()
 	for _, m := range p.Members { // most have no such topic, so it is never listed as left

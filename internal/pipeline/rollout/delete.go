@@ -30,7 +30,7 @@ func (s *Runner) delete(ctx context.Context, name string, clean bool) (*api.Dele
 	out := &api.DeletedPipeline{Name: name, Leftovers: []api.Leftover{}}
 	if p.Intent != nil && p.Intent.Stage == stored.StageStart {
 		out.Leftovers = append(out.Leftovers, cleanReplaced(ctx, p)...)
-		out.Leftovers = append(out.Leftovers, s.releaseTopics(ctx, replaced(p), true)...)
+		out.Leftovers = append(out.Leftovers, s.cleaner.releaseTopics(ctx, replaced(p), true)...)
 	}
 	if p, err = s.StoreIntent(ctx, p, &stored.Intent{Stage: stored.StageDelete, Clean: clean},
 		"began the deletion"); err != nil {
@@ -64,7 +64,7 @@ func (s *Runner) finishDelete(ctx context.Context, p *stored.Pipeline) (left []a
 	if clean {
 		left = append(left, cleanTargets(ctx, p)...)
 	}
-	left = append(left, s.releaseTopics(ctx, p, clean)...)
+	left = append(left, s.cleaner.releaseTopics(ctx, p, clean)...)
 	s.forgetContracts(ctx, name)
 	if err := s.cluster.Delete(ctx, name); err != nil {
 		return nil, err

@@ -22,9 +22,15 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
+// drainer lets the changes on their way arrive before an edit replaces connectors, or refuses the edit.
+type drainer struct {
+	cluster stored.Cluster
+	live    *live.Pipelines
+}
+
 // drain stops the sources, and waits until the targets of events that switch to new topics have
 // delivered all changes of their old ones.
-func (s *Runner) drain(ctx context.Context, c *revision.Change) error {
+func (s drainer) drain(ctx context.Context, c *revision.Change) error {
 	if len(c.Switched) == 0 {
 		return nil
 	}
@@ -55,7 +61,7 @@ func (s *Runner) drain(ctx context.Context, c *revision.Change) error {
 	return s.refuseHeld(ctx, c)
 }
 
-func (s *Runner) stopSources(ctx context.Context, p *stored.Pipeline) error {
+func (s drainer) stopSources(ctx context.Context, p *stored.Pipeline) error {
 	for _, m := range p.With(api.RoleSource) {
 		if err := s.cluster.Stop(ctx, m.Name); err != nil {
 			return err
@@ -69,7 +75,7 @@ func (s *Runner) stopSources(ctx context.Context, p *stored.Pipeline) error {
 
 // refuseHeld refuses a change if a switched target would lack changes at the ends of its topics. It also
 // reads the sinks' notes, because a report can be late, and a stopped task sends none.
-func (s *Runner) refuseHeld(ctx context.Context, c *revision.Change) error {
+func (s drainer) refuseHeld(ctx context.Context, c *revision.Change) error {
 	for _, target := range c.Switched {
 		sink, names := c.Old.End(target), []string{target}
 		drops, err := s.dropsQueues(ctx, c, names)
@@ -103,7 +109,7 @@ func refuseBacklog(c *revision.Change, part string) error {
 
 // refuseOrphanedKeys keeps a stopped sink with parked keys from becoming a function target, which would
 // never retry them.
-func (s *Runner) refuseOrphanedKeys(ctx context.Context, c *revision.Change) error {
+func (s drainer) refuseOrphanedKeys(ctx context.Context, c *revision.Change) error {
 	for _, old := range revision.RedirectedSinks(c.Old, c.Next) {
 		if c.Target(c.Next.Member(old.Name).Part).Function == "" {
 			continue
@@ -165,7 +171,7 @@ func hasReadAll(ctx context.Context, m stored.Member, admin *kafka.Admin) (bool,
 
 // catchUp waits until the switched targets have the changes that were committed during an
 // interruption, if their source ends. No other source would deliver them.
-func (s *Runner) catchUp(ctx context.Context, c *revision.Change) error {
+func (s drainer) catchUp(ctx context.Context, c *revision.Change) error {
 	losesSource := func(stream control.Stream) bool {
 		ends := c.Next.Member(stream.Connectors.Source).Name == ""
 		return ends && stream.Running && slices.Contains(c.Switched, stream.Target)
@@ -181,7 +187,7 @@ func (s *Runner) catchUp(ctx context.Context, c *revision.Change) error {
 
 // awaitStreams reports whether all present changes of the chosen streams arrive before the context
 // ends. It does not wait for a stream that is halted.
-func (s *Runner) awaitStreams(ctx context.Context, p *stored.Pipeline, isChosen func(control.Stream) bool) bool {
+func (s drainer) awaitStreams(ctx context.Context, p *stored.Pipeline, isChosen func(control.Stream) bool) bool {
 	isHalted := func(stream control.Stream) bool { return !stream.Running }
 	barrier := control.Barrier{Token: s.live.TokenAbove(s.live.Observe(p)), Level: control.ChangesArrived}
 	for {
@@ -200,7 +206,7 @@ func (s *Runner) awaitStreams(ctx context.Context, p *stored.Pipeline, isChosen 
 
 // dropsQueues reports whether a change removes a connector in which changes wait for some targets. It
 // reads the topics, because a stopped task reports nothing.
-func (s *Runner) dropsQueues(ctx context.Context, c *revision.Change, targets []string) (drops bool, err error) {
+func (s drainer) dropsQueues(ctx context.Context, c *revision.Change, targets []string) (drops bool, err error) {
 	err = s.live.EachParked(ctx, c.Replaced(), func(m stored.Member, _ *parked.Queue) {
 		drops = drops || c.Old.IsShared(m) || slices.Contains(targets, m.Part)
 	})

@@ -70,8 +70,8 @@ func TestParkedKeysDoNotPassToAFunction(t *testing.T) {
 	for target, isRefused := range map[string]bool{"function: f": true, "url: 'http://127.0.0.1/a'": false} {
 		c := editOf(t, fixture.EventFile(), fixture.EventFile("url: 'kafka:///a'", target))
 		cluster := parkingCluster{key: parked.Key{Topic: c.Old.End("source").Topic()}}
-		s := New(cluster, live.New(cluster), nil, nil)
-		if err := s.refuseOrphanedKeys(t.Context(), c); (err != nil) != isRefused {
+		d := drainer{cluster: cluster, live: live.New(cluster)}
+		if err := d.refuseOrphanedKeys(t.Context(), c); (err != nil) != isRefused {
 			t.Errorf("%s: %v", target, err)
 		}
 	}

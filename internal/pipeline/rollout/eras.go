@@ -56,7 +56,7 @@ func (s *Runner) rangesOf(ctx context.Context, topics []string) (map[string]revi
 
 // deliverUnmaskable stops the sources, and gives the running targets time for the records that no
 // reader could mask after the edit. It never refuses the edit: the plan has warned of the rest.
-func (s *Runner) deliverUnmaskable(ctx context.Context, c *revision.Change) error {
+func (s drainer) deliverUnmaskable(ctx context.Context, c *revision.Change) error {
 	o, waiting := s.live.Observe(c.Old), map[string]bool{}
 	for _, sink := range c.Next.With(api.RoleTarget) {
 		needsFormerSteps := len(revision.UnmaskableFor(c.Old, c.Next, sink)) > 0 || revision.MovesMask(c.Old, c.Next, sink)

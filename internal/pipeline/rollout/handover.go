@@ -19,7 +19,7 @@ import (
 // handOver waits until the targets whose connectors a change replaces have all records of the
 // sources that cannot be read again. The new connectors would miss them. These sources take no
 // further records meanwhile.
-func (s *Runner) handOver(ctx context.Context, c *revision.Change) error {
+func (s drainer) handOver(ctx context.Context, c *revision.Change) error {
 	var token int64
 	for deadline := time.Now().Add(revision.HandOverTime); ; time.Sleep(live.SyncPoll) {
 		o := s.live.Observe(c.Old)
@@ -39,7 +39,7 @@ func (s *Runner) handOver(ctx context.Context, c *revision.Change) error {
 }
 
 // findUnfinished returns a source and a target for which handOver must still wait, or empty names.
-func (s *Runner) findUnfinished(
+func (s drainer) findUnfinished(
 	ctx context.Context, c *revision.Change, o status.Observation, token int64,
 ) (from, to string) {
 	targets := slices.DeleteFunc(c.Replaced().With(api.RoleTarget), func(m stored.Member) bool {

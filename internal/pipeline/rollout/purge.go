@@ -31,7 +31,7 @@ func keptTopics(c *revision.Change) (topics []string) {
 
 // deliveredOffsets returns, for each kept topic, an offset before which no kept sink needs a record. It
 // returns nil if that is not certain. A group's offset does not prove it, because held changes precede it.
-func (s *Runner) deliveredOffsets(ctx context.Context, c *revision.Change) map[string]int64 {
+func (s drainer) deliveredOffsets(ctx context.Context, c *revision.Change) map[string]int64 {
 	if len(keptTopics(c)) == 0 {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (s *Runner) deliveredOffsets(ctx context.Context, c *revision.Change) map[s
 }
 
 // purge deletes the delivered records of the kept topics, and returns the topics that keep them.
-func (s *Runner) purge(ctx context.Context, c *revision.Change, delivered map[string]int64) (left []api.Leftover) {
+func (s topicCleaner) purge(ctx context.Context, c *revision.Change, delivered map[string]int64) (left []api.Leftover) {
 	for _, topic := range keptTopics(c) {
 		cause := "a target of events may still need them"
 		if readers := s.cluster.Readers(topic); len(readers) > 0 {
@@ -81,7 +81,7 @@ func (s *Runner) purge(ctx context.Context, c *revision.Change, delivered map[st
 }
 
 // deleteBefore deletes the records of a topic that precede an offset, and the offsets of all readers.
-func (s *Runner) deleteBefore(ctx context.Context, p *stored.Pipeline, topic string, offset int64) error {
+func (s topicCleaner) deleteBefore(ctx context.Context, p *stored.Pipeline, topic string, offset int64) error {
 	ctx, cancel := context.WithTimeout(ctx, stored.CleanTime)
 	defer cancel()
 	admin, err := kafka.NewAdmin(ctx, s.cluster.Kafka())

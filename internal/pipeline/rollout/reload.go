@@ -58,13 +58,13 @@ func (s *Runner) Reload(ctx context.Context, name string) (*api.Pipeline, error)
 	}
 	out := c.Next.Describe()
 	out.Calls = plan.Calls
-	delivered := s.deliveredOffsets(ctx, c)
+	delivered := s.drainer.deliveredOffsets(ctx, c)
 	ctx = context.WithoutCancel(ctx)
 	out.Leftovers, err = s.replace(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	out.Leftovers = slices.Concat(out.Leftovers, s.purge(ctx, c, delivered), keptFailures(o, c.Next))
+	out.Leftovers = slices.Concat(out.Leftovers, s.cleaner.purge(ctx, c, delivered), keptFailures(o, c.Next))
 	return out, nil
 }
 

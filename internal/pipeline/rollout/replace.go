@@ -60,7 +60,7 @@ func fields(c *revision.Change) string {
 // could not fence an old one.
 func (s *Runner) replace(ctx context.Context, c *revision.Change) (left []api.Leftover, err error) {
 	if c.Old.Outdated == nil { // outdated connectors must not run
-		if err := s.handOver(ctx, c); err != nil {
+		if err := s.drainer.handOver(ctx, c); err != nil {
 			return nil, err
 		}
 	}
@@ -113,16 +113,16 @@ func successor(p *stored.Pipeline) *stored.Pipeline {
 
 // storeSuccessor runs the stage stop, and returns the pipeline in the stage start.
 func (s *Runner) storeSuccessor(ctx context.Context, p *stored.Pipeline, c *revision.Change) (*stored.Pipeline, error) {
-	if err := s.drain(ctx, c); err != nil {
+	if err := s.drainer.drain(ctx, c); err != nil {
 		return nil, err
 	}
-	if err := s.deliverUnmaskable(ctx, c); err != nil {
+	if err := s.drainer.deliverUnmaskable(ctx, c); err != nil {
 		return nil, err
 	}
 	if err := s.Stop(ctx, p); err != nil {
 		return nil, err
 	}
-	if err := s.refuseOrphanedKeys(ctx, c); err != nil {
+	if err := s.drainer.refuseOrphanedKeys(ctx, c); err != nil {
 		return nil, err
 	}
 	if err := s.placeNewReaders(ctx, c); err != nil {
@@ -173,10 +173,10 @@ func (s *Runner) repeatStop(ctx context.Context, p *stored.Pipeline) (*stored.Pi
 			return nil, fault.New(fault.Unavailable, "The pipeline must first deliver its waiting changes, but its tasks "+
 				"have not started; see millrace cluster status")
 		}
-		if err := s.catchUp(ctx, c); err != nil {
+		if err := s.drainer.catchUp(ctx, c); err != nil {
 			return nil, err
 		}
-		if err := s.handOver(ctx, c); err != nil {
+		if err := s.drainer.handOver(ctx, c); err != nil {
 			return nil, err
 		}
 	}
@@ -189,7 +189,7 @@ func (s *Runner) startSuccessor(ctx context.Context, p *stored.Pipeline) ([]api.
 	if err := s.restart(ctx, p, p.Intent.After); err != nil {
 		return nil, err
 	}
-	left = append(left, s.releaseTopics(ctx, replaced(p), true)...)
+	left = append(left, s.cleaner.releaseTopics(ctx, replaced(p), true)...)
 	_, err := s.StoreIntent(ctx, p, nil, "")
 	return left, err
 }

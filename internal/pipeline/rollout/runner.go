@@ -17,6 +17,8 @@ type Runner struct {
 	reviser *revision.Reviser
 	planner *planning.Planner
 	waiter  *barrier.Waiter
+	drainer drainer
+	cleaner topicCleaner
 	// failedFinishes has a failedFinish for each pipeline whose interrupted change waits.
 	failedFinishes sync.Map
 
@@ -29,5 +31,6 @@ func New(cluster stored.Cluster, pipelines *live.Pipelines, planner *planning.Pl
 	return &Runner{
 		cluster: cluster, live: pipelines, reviser: revision.NewReviser(cluster), planner: planner,
 		waiter: waiter, changing: map[string]chan struct{}{},
+		drainer: drainer{cluster: cluster, live: pipelines}, cleaner: topicCleaner{cluster: cluster, live: pipelines},
 	}
 }
