@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 )
 
-var _ follow.Archive = (*task)(nil)
+var _ follow.Archive = (*indexEditor)(nil)
 
 // idsOf returns the ID of each key's document. It is empty for an invalid key.
 func idsOf(keys follow.Keys) []string {
@@ -26,16 +26,16 @@ func idsOf(keys follow.Keys) []string {
 }
 
 // HasKeys implements follow.Archive. An alias of several indexes cannot tell, and so may have each key.
-func (t *task) HasKeys(ctx context.Context, _ string, keys follow.Keys, table string) ([]bool, error) {
+func (e *indexEditor) HasKeys(ctx context.Context, _ string, keys follow.Keys, table string) ([]bool, error) {
 	found := make([]bool, len(keys.Rows))
 	var places []place
 	var rows []int
 	for i, id := range idsOf(keys) {
-		if id != "" && !t.v.Bool(keyIgnore) {
+		if id != "" && !e.v.Bool(keyIgnore) {
 			places, rows = append(places, place{table, id}), append(rows, i)
 		}
 	}
-	docs, err := t.server.get(ctx, places, false)
+	docs, err := e.server.get(ctx, places, false)
 	for i, d := range docs {
 		found[rows[i]] = d.Found || d.Error != nil && d.Error.Type != notFound
 	}
@@ -43,36 +43,36 @@ func (t *task) HasKeys(ctx context.Context, _ string, keys follow.Keys, table st
 }
 
 // SaveKeys implements follow.Archive.
-func (t *task) SaveKeys(ctx context.Context, from string, keys follow.Keys, to follow.Destination) error {
-	return t.saveMatching(ctx, from, object{"ids": object{"values": idsOf(keys)}}, follow.Stale{}, to)
+func (e *indexEditor) SaveKeys(ctx context.Context, from string, keys follow.Keys, to follow.Destination) error {
+	return e.saveMatching(ctx, from, object{"ids": object{"values": idsOf(keys)}}, follow.Stale{}, to)
 }
 
 // SaveAll implements follow.Archive.
-func (t *task) SaveAll(ctx context.Context, from string, rows follow.Stale, to follow.Destination) error {
-	if t.v.Bool(keyIgnore) { // the sink only adds documents
+func (e *indexEditor) SaveAll(ctx context.Context, from string, rows follow.Stale, to follow.Destination) error {
+	if e.v.Bool(keyIgnore) { // the sink only adds documents
 		return nil
 	}
-	return t.saveMatching(ctx, from, everything, rows, to)
+	return e.saveMatching(ctx, from, everything, rows, to)
 }
 
-func (t *task) saveMatching(
+func (e *indexEditor) saveMatching(
 	ctx context.Context, from string, query object, rows follow.Stale, to follow.Destination,
 ) error {
-	x, err := t.server.readIndex(ctx, from)
+	x, err := e.server.readIndex(ctx, from)
 	if err != nil || len(x.concrete) == 0 {
 		return err
 	}
-	if err := t.server.checkWholeSource(ctx, x); err != nil {
+	if err := e.server.checkWholeSource(ctx, x); err != nil {
 		return err
 	}
-	if err := t.ensureLike(ctx, x, to.Table); err != nil {
+	if err := e.ensureLike(ctx, x, to.Table); err != nil {
 		return err
 	}
-	isNamed, err := t.selectIDs(ctx, rows)
+	isNamed, err := e.selectIDs(ctx, rows)
 	if err != nil {
 		return err
 	}
-	return t.rewrite(ctx, from, query, func(h *hit) ([]*write, error) {
+	return e.rewriter.rewrite(ctx, from, query, func(h *hit) ([]*write, error) {
 		if !inShard(h.Source, rows.Shard) || !isNamed(h.ID) {
 			return nil, nil
 		}
@@ -85,8 +85,8 @@ func (t *task) saveMatching(
 }
 
 // ensureLike gives an index the fields of another one, and creates it without ingest pipelines.
-func (t *task) ensureLike(ctx context.Context, x *index, name string) error {
-	like, err := t.server.readIndex(ctx, name)
+func (e *indexEditor) ensureLike(ctx context.Context, x *index, name string) error {
+	like, err := e.server.readIndex(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -96,9 +96,9 @@ func (t *task) ensureLike(ctx context.Context, x *index, name string) error {
 		if len(missing) == 0 {
 			return nil
 		}
-		return t.server.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", object{"properties": missing}, nil)
+		return e.server.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", object{"properties": missing}, nil)
 	}
-	d, err := t.server.designOf(ctx, slices.Max(x.concrete))
+	d, err := e.server.designOf(ctx, slices.Max(x.concrete))
 	if err != nil {
 		return err
 	}
@@ -107,15 +107,15 @@ func (t *task) ensureLike(ctx context.Context, x *index, name string) error {
 			d.Settings["index."+setting] = json.RawMessage(`"_none"`)
 		}
 	}
-	return t.createLike(ctx, name, d, x.fields, lifecycleSettings, func() error { return nil })
+	return e.createLike(ctx, name, d, x.fields, lifecycleSettings, func() error { return nil })
 }
 
 // DropEqual implements follow.Archive.
-func (t *task) DropEqual(ctx context.Context, saved follow.Destination, copyName string) error {
+func (e *indexEditor) DropEqual(ctx context.Context, saved follow.Destination, copyName string) error {
 	var page []hit
-	err := t.rewrite(ctx, saved.Table, everything, func(h *hit) (deletes []*write, err error) {
+	err := e.rewriter.rewrite(ctx, saved.Table, everything, func(h *hit) (deletes []*write, err error) {
 		if page = append(page, *h); len(page) == pageSize {
-			deletes, err = t.deletesOfEqual(ctx, page, copyName, saved.KeysOnly)
+			deletes, err = e.deletesOfEqual(ctx, page, copyName, saved.KeysOnly)
 			page = nil
 		}
 		return deletes, err
@@ -123,25 +123,25 @@ func (t *task) DropEqual(ctx context.Context, saved follow.Destination, copyName
 	if err != nil {
 		return err
 	}
-	deletes, err := t.deletesOfEqual(ctx, page, copyName, saved.KeysOnly)
+	deletes, err := e.deletesOfEqual(ctx, page, copyName, saved.KeysOnly)
 	if err != nil {
 		return err
 	}
-	refused, err := t.sendAll(ctx, deletes)
+	refused, err := e.writer.sendAll(ctx, deletes)
 	if len(refused) > 0 {
 		return errors.Unwrap(refused[0]) // no record is to blame
 	}
 	return err
 }
 
-func (t *task) deletesOfEqual(
+func (e *indexEditor) deletesOfEqual(
 	ctx context.Context, saved []hit, copyName string, keysOnly bool,
 ) (deletes []*write, _ error) {
 	places := make([]place, len(saved))
 	for i := range saved {
 		places[i] = place{copyName, saved[i].ID}
 	}
-	present, err := t.server.get(ctx, places, true)
+	present, err := e.server.get(ctx, places, true)
 	for i, now := range present {
 		if old := &saved[i]; now.Found && (keysOnly || haveSameValues(old.Source, now.Source)) {
 			deletes = append(deletes, &write{place: place{old.Index, old.ID}, version: old.Version + 1})
@@ -163,17 +163,17 @@ func haveSameValues(old, now source) bool {
 }
 
 // Restore implements follow.Archive.
-func (t *task) Restore(ctx context.Context, saved, copyName string) error {
-	version, err := t.eventVersion(ctx)
+func (e *indexEditor) Restore(ctx context.Context, saved, copyName string) error {
+	version, err := e.eventVersion(ctx)
 	if err != nil {
 		return err
 	}
-	x, err := t.server.readIndex(ctx, saved)
+	x, err := e.server.readIndex(ctx, saved)
 	if err != nil {
 		return err
 	}
-	if err := t.editAs(ctx, x, copyName, version-1, func(source) bool { return true }); err != nil {
+	if err := e.rewriter.editAs(ctx, x, copyName, version-1, func(source) bool { return true }); err != nil {
 		return err
 	}
-	return t.server.refresh(ctx, copyName)
+	return e.server.refresh(ctx, copyName)
 }

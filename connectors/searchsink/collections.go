@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 )
@@ -115,7 +116,13 @@ func (x *plainIndex) typeAt(path string) (typ any, mapped bool) {
 
 // collections gives documents the form of their index.
 type collections struct {
-	t *task
+	tc        connectors.TaskContext
+	v         configdef.Values
+	server    *server
+	follower  *follow.Follower
+	counts    *follow.Counts
+	analytics bool
+
 	// indexes is a cache, which table events clear.
 	indexes map[string]*plainIndex
 	// inEvent means that the present table event is that of a collection.
@@ -126,10 +133,10 @@ type collections struct {
 
 // chosen returns the value of keyValues, or "".
 func (c *collections) chosen() string {
-	if !c.t.v.IsSet(keyValues) {
+	if !c.v.IsSet(keyValues) {
 		return ""
 	}
-	return c.t.v.String(keyValues)
+	return c.v.String(keyValues)
 }
 
 func (c *collections) indexOf(ctx context.Context, name string) (*plainIndex, error) {
@@ -159,8 +166,8 @@ func (c *collections) load(ctx context.Context, name string) (*plainIndex, error
 
 // read reads a mapping. A user who may only write cannot have created the plain form.
 func (c *collections) read(ctx context.Context, name string, x *plainIndex) error {
-	return c.t.server.patiently(ctx, func() (err error) {
-		x.index, err = c.t.server.readIndex(ctx, name)
+	return c.server.patiently(ctx, func() (err error) {
+		x.index, err = c.server.readIndex(ctx, name)
 		if se, ok := errors.AsType[*statusError](err); ok && se.status == http.StatusForbidden {
 			return nil
 		}
@@ -200,7 +207,7 @@ func (c *collections) prepare(ctx context.Context, writes []*write) error {
 		}
 		for m, n := range counts {
 			if typ, _ := x.typeAt(m.path); slices.Contains(unfitTypes[m.kind], typ) {
-				c.t.counts.Objects += n
+				c.counts.Objects += n
 			}
 		}
 	}
@@ -221,9 +228,9 @@ func (c *collections) declare(ctx context.Context, x *plainIndex, members map[me
 			continue
 		}
 		x.tried[path] = true
-		err := c.t.server.patiently(ctx, func() error {
+		err := c.server.patiently(ctx, func() error {
 			body := object{"properties": object{path: field}}
-			return c.t.server.request(ctx, http.MethodPut, pathOf(x.name)+"/_mapping", body, nil)
+			return c.server.request(ctx, http.MethodPut, pathOf(x.name)+"/_mapping", body, nil)
 		})
 		// A refusal means that the member has another type, or no room. Its document then shows that.
 		if se, ok := errors.AsType[*statusError](err); err != nil && (!ok || se.status != http.StatusBadRequest) {
@@ -238,11 +245,11 @@ func (c *collections) declare(ctx context.Context, x *plainIndex, members map[me
 
 // report names the indexes that keep extended JSON, unless the user has chosen that.
 func (c *collections) report(ctx context.Context) error {
-	if c.reported || !c.t.analytics || c.chosen() == extendedValues {
+	if c.reported || !c.analytics || c.chosen() == extendedValues {
 		return nil
 	}
 	var found []connectors.Finding
-	for _, s := range c.t.follower.States() {
+	for _, s := range c.follower.States() {
 		if !holdsCollection(s) {
 			continue
 		}
@@ -269,7 +276,7 @@ func (c *collections) report(ctx context.Context) error {
 		})
 	}
 	slices.SortFunc(found, func(a, b connectors.Finding) int { return strings.Compare(a.Table, b.Table) })
-	c.t.tc.SetFindings("values of MongoDB", found...)
+	c.tc.SetFindings("values of MongoDB", found...)
 	c.reported = true
 	return nil
 }

@@ -41,7 +41,7 @@ var (
 
 // createLike creates an index with a design and the given fields, but without aliases and the
 // settings in skip. It runs fill while the index has no ingest pipelines.
-func (t *task) createLike(
+func (e *indexEditor) createLike(
 	ctx context.Context, name string, d design, fields map[string]object, skip []string, fill func() error,
 ) error {
 	settings, pipelines, meta, mappings := object{}, object{}, object{}, object{}
@@ -56,29 +56,29 @@ func (t *task) createLike(
 	for key, value := range d.Mappings {
 		mappings[key] = value
 	}
-	if t.analytics && mappings["dynamic_templates"] == nil {
+	if e.analytics && mappings["dynamic_templates"] == nil {
 		mappings["dynamic_templates"] = memberTemplates
 	}
 	_ = json.Unmarshal(d.Mappings["_meta"], &meta) // a user's index may have none
 	delete(meta, metaRebuild)
-	meta["millrace"], mappings["_meta"], mappings["properties"] = t.tc.Connector, meta, fields
-	err := t.server.request(ctx, http.MethodPut, pathOf(name), object{"settings": settings, "mappings": mappings}, nil)
+	meta["millrace"], mappings["_meta"], mappings["properties"] = e.tc.Connector, meta, fields
+	err := e.server.request(ctx, http.MethodPut, pathOf(name), object{"settings": settings, "mappings": mappings}, nil)
 	if err != nil {
 		return err
 	}
-	if err := t.server.removeAliases(ctx, name); err != nil {
+	if err := e.server.removeAliases(ctx, name); err != nil {
 		return err
 	}
-	clear(t.collections.indexes)
+	clear(e.collections.indexes)
 	if err := fill(); err != nil {
 		return err
 	}
 	if len(pipelines) > 0 {
-		if err := t.server.request(ctx, http.MethodPut, pathOf(name)+"/_settings", pipelines, nil); err != nil {
+		if err := e.server.request(ctx, http.MethodPut, pathOf(name)+"/_settings", pipelines, nil); err != nil {
 			return err
 		}
 	}
-	return t.server.refresh(ctx, name)
+	return e.server.refresh(ctx, name)
 }
 
 // removeAliases removes the aliases that a template has given a copy. They would show rows twice.
@@ -95,75 +95,75 @@ func (sv *server) removeAliases(ctx context.Context, name string) error {
 }
 
 // CopyRows implements follow.Target. The documents keep their ids and versions.
-func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
-	x, err := t.server.readIndex(ctx, from)
+func (e *indexEditor) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
+	x, err := e.server.readIndex(ctx, from)
 	if err != nil || len(x.concrete) == 0 {
 		return err
 	}
-	earlier, err := t.server.readIndex(ctx, to)
+	earlier, err := e.server.readIndex(ctx, to)
 	if err != nil {
 		return err
 	}
 	if len(earlier.concrete) > 0 && !earlier.own {
 		return fmt.Errorf("index %s exists, and the sink has not created it: rename or delete it", to)
 	}
-	if err := t.DropTable(ctx, to); err != nil {
+	if err := e.DropTable(ctx, to); err != nil {
 		return err
 	}
-	d, err := t.server.designOf(ctx, slices.Max(x.concrete)) // after a rollover, the newest
+	d, err := e.server.designOf(ctx, slices.Max(x.concrete)) // after a rollover, the newest
 	if err != nil {
 		return err
 	}
-	return t.createLike(ctx, to, d, x.fields, lifecycleSettings, func() error {
-		return t.edit(ctx, x, to, func(doc source) bool { return inShard(doc, shard) })
+	return e.createLike(ctx, to, d, x.fields, lifecycleSettings, func() error {
+		return e.rewriter.edit(ctx, x, to, func(doc source) bool { return inShard(doc, shard) })
 	})
 }
 
 // eventVersion returns the version of the table event that is being applied, or 0. It lies between
 // those of the earlier and the later records.
-func (t *task) eventVersion(ctx context.Context) (int64, error) {
-	if t.event == nil {
+func (e *indexEditor) eventVersion(ctx context.Context) (int64, error) {
+	if e.event == nil {
 		return 0, nil
 	}
-	tp := connectors.TopicPartition{Topic: t.event.From(), Partition: t.event.Partition}
-	base, err := t.baseOf(ctx, tp, t.event.Offset)
-	return base + t.event.Offset, err
+	tp := connectors.TopicPartition{Topic: e.event.From(), Partition: e.event.Partition}
+	base, err := e.bases.baseOf(ctx, tp, e.event.Offset)
+	return base + e.event.Offset, err
 }
 
 // Clear implements follow.Target. Its deletes lose against later records, and against MoveRows.
-func (t *task) Clear(ctx context.Context, name string) error {
-	version, err := t.eventVersion(ctx)
+func (e *indexEditor) Clear(ctx context.Context, name string) error {
+	version, err := e.eventVersion(ctx)
 	if err != nil {
 		return err
 	}
-	if err := t.rewrite(ctx, name, everything, func(h *hit) ([]*write, error) {
+	if err := e.rewriter.rewrite(ctx, name, everything, func(h *hit) ([]*write, error) {
 		return []*write{{place: place{h.Index, h.ID}, version: max(h.Version, version)}}, nil
 	}); err != nil {
 		return err
 	}
-	return t.server.refresh(ctx, name)
+	return e.server.refresh(ctx, name)
 }
 
 // HasDependents is true for each index: the server does not tell a user's settings from its own,
 // and a rename would copy all documents too.
-func (*task) HasDependents(context.Context, string) (bool, error) { return true, nil }
+func (*indexEditor) HasDependents(context.Context, string) (bool, error) { return true, nil }
 
 // MoveRows fills an empty index with the documents of another. They get the version of the table
 // event, because their own may be lower than those of the deleted documents.
-func (t *task) MoveRows(ctx context.Context, from, to string) error {
-	version, err := t.eventVersion(ctx)
+func (e *indexEditor) MoveRows(ctx context.Context, from, to string) error {
+	version, err := e.eventVersion(ctx)
 	if err != nil {
 		return err
 	}
-	x, err := t.server.readIndex(ctx, from)
+	x, err := e.server.readIndex(ctx, from)
 	if err != nil {
 		return err
 	}
 	var moved int64
-	if err := t.editAs(ctx, x, to, version, func(source) bool { moved++; return true }); err != nil {
+	if err := e.rewriter.editAs(ctx, x, to, version, func(source) bool { moved++; return true }); err != nil {
 		return err
 	}
-	got, err := t.server.count(ctx, to)
+	got, err := e.server.count(ctx, to)
 	if err == nil && got.Count < moved { // the server forgets deletes after index.gc_deletes
 		return connectors.Retriable(fmt.Errorf("index %s has taken only %d of %d documents, because it remembers newer "+
 			"deletes", to, got.Count, moved))

@@ -26,7 +26,7 @@ func TestIndexKeepsIdentity(t *testing.T) {
 	}
 	mustCall(t, s, http.MethodPut, "/_template/"+prefix, `{"index_patterns":["`+name+`*"],"aliases":{"`+prefix+`all":{}}}`)
 	defer mustCall(t, s, http.MethodDelete, "/_template/"+prefix, "")
-	must(k.Ensure(ctx, name, &record.ChangeEvent{Table: tab}))
+	must(k.editor.Ensure(ctx, name, &record.ChangeEvent{Table: tab}))
 	mustPut(t, k, at(0, record.OpCreate, tab, record.Int(1), text("a")),
 		at(1, record.OpCreate, tab, record.Int(2), text("b")))
 	mustCall(t, s, http.MethodPost, "/"+name+"/_close", "")
@@ -37,12 +37,12 @@ func TestIndexKeepsIdentity(t *testing.T) {
 		"number":{"type":"alias","path":"id"},"note":{"type":"text","analyzer":"mine"}}}`)
 	mustCall(t, s, http.MethodPut, "/"+name+"/_alias/"+prefix+"view", `{"filter":{"term":{"shard":"a"}}}`)
 
-	must(k.RenameColumn(ctx, name, "id", "no"))
-	must(k.CopyRows(ctx, name, aside, follow.Shard{}))
-	must(k.CopyRows(ctx, name, aside, follow.Shard{Column: "shard", Value: "b"}))
-	must(k.Clear(ctx, name))
+	must(k.editor.RenameColumn(ctx, name, "id", "no"))
+	must(k.editor.CopyRows(ctx, name, aside, follow.Shard{}))
+	must(k.editor.CopyRows(ctx, name, aside, follow.Shard{Column: "shard", Value: "b"}))
+	must(k.editor.Clear(ctx, name))
 	tab = table("x", "no int", "shard text")
-	if lost, err := k.Convert(ctx, name, follow.Conversion{Table: tab, Rekey: true}); lost || err != nil {
+	if lost, err := k.editor.Convert(ctx, name, follow.Conversion{Table: tab, Rekey: true}); lost || err != nil {
 		t.Fatalf("the key of an empty index: lost %t, %v", lost, err)
 	}
 	mustPut(t, k, at(3, record.OpCreate, tab, record.Int(1), text("a")))
@@ -69,13 +69,14 @@ func TestMoveRows(t *testing.T) {
 		return at(offset, record.OpCreate, tab, record.Int(id), text(v))
 	}
 	mustPut(t, k, row(0, next, 1, "moved"), row(1, next, 2, "moved"), row(2, tab, 1, "old"))
-	k.event = &record.Record{Topic: "t", Offset: 3}
+	k.editor.event = &record.Record{Topic: "t", Offset: 3}
 	for range 2 {
-		if err := errors.Join(k.Clear(ctx, prefix+"x"), k.MoveRows(ctx, prefix+"next", prefix+"x")); err != nil {
+		err := errors.Join(k.editor.Clear(ctx, prefix+"x"), k.editor.MoveRows(ctx, prefix+"next", prefix+"x"))
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := k.Fill(ctx, prefix+"x", &record.Column{Name: "id"}, follow.Shard{}); err != nil {
+	if err := k.editor.Fill(ctx, prefix+"x", &record.Column{Name: "id"}, follow.Shard{}); err != nil {
 		t.Fatal(err)
 	}
 	mustPut(t, k, row(4, tab, 2, "later"))

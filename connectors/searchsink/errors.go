@@ -53,13 +53,13 @@ func errorOf(w *write, status int, c *cause) error {
 
 // blocks notes in an index's error that it stops the table of w. The table stops at its first
 // record in the batch, because w may have replaced earlier writes.
-func (t *task) blocks(w *write, err error) error {
-	if w.record >= len(t.batch) {
+func (b *bulkWriter) blocks(w *write, err error) error {
+	if w.record >= len(b.batch) {
 		return err
 	}
-	tp := connectors.TopicPartition{Topic: t.batch[w.record].From(), Partition: t.batch[w.record].Partition}
-	first := slices.IndexFunc(t.batch, func(r record.Record) bool {
-		return r.From() == tp.Topic && r.Partition == tp.Partition && r.Topic == t.batch[w.record].Topic
+	tp := connectors.TopicPartition{Topic: b.batch[w.record].From(), Partition: b.batch[w.record].Partition}
+	first := slices.IndexFunc(b.batch, func(r record.Record) bool {
+		return r.From() == tp.Topic && r.Partition == tp.Partition && r.Topic == b.batch[w.record].Topic
 	})
-	return tables.Blocks(tp, t.batch[first].Offset, err)
+	return tables.Blocks(tp, b.batch[first].Offset, err)
 }

@@ -13,6 +13,7 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -21,25 +22,44 @@ import (
 var (
 	_ connectors.TableFollower = (*task)(nil)
 	_ connectors.TargetPlanner = (*task)(nil)
-	_ follow.Target            = (*task)(nil)
-	_ follow.Mover             = (*task)(nil)
+	_ follow.Target            = (*indexEditor)(nil)
+	_ follow.Mover             = (*indexEditor)(nil)
 )
 
-func (t *task) newFollower() *follow.Follower {
-	o := follow.Options{Format: t.v.String(keyIndex), Evolves: true, Schemaless: true, FillsItself: t.v.Bool(keyIgnore)}
-	if t.v.Bool(keyIgnore) || !t.v.Bool(keyDeletes) {
+// indexEditor carries out the follower's decisions: it creates, changes, copies and sweeps indexes.
+type indexEditor struct {
+	ownerLedger
+	markStore
+
+	tc          connectors.TaskContext
+	v           configdef.Values
+	server      *server
+	follower    *follow.Follower
+	router      *router
+	bases       *versionBases
+	collections *collections
+	writer      *bulkWriter
+	rewriter    rewriter
+	analytics   bool
+	// event is the sample of the table event that is being applied, or nil.
+	event *record.Record
+}
+
+func newFollower(tc connectors.TaskContext, v configdef.Values, editor *indexEditor) *follow.Follower {
+	o := follow.Options{Format: v.String(keyIndex), Evolves: true, Schemaless: true, FillsItself: v.Bool(keyIgnore)}
+	if v.Bool(keyIgnore) || !v.Bool(keyDeletes) {
 		o.Keeps = "the sink has " + keyIgnore + "=true or " + keyDeletes + "=false"
 	}
-	return follow.New(t.tc, t, o)
+	return follow.New(tc, editor, o)
 }
 
 // FollowTable implements connectors.TableFollower.
 func (t *task) FollowTable(
 	ctx context.Context, e connectors.TableEvent, sample *record.Record,
 ) (*connectors.Finding, error) {
-	t.event, t.collections.inEvent = sample, isCollection(e.Definition)
+	t.editor.event, t.collections.inEvent = sample, isCollection(e.Definition)
 	defer func() {
-		t.event, t.collections.inEvent, t.collections.reported = nil, false, false
+		t.editor.event, t.collections.inEvent, t.collections.reported = nil, false, false
 		clear(t.collections.indexes)
 	}()
 	return t.follower.FollowTable(ctx, e, withDeclaredTypes(*sample, e.Definition))
@@ -67,28 +87,28 @@ func withDeclaredTypes(sample record.Record, def *connectors.TableDefinition) *r
 }
 
 // Locate implements follow.Target.
-func (t *task) Locate(ctx context.Context, sample *record.Record) (string, *record.ChangeEvent, error) {
-	c, err := follow.ReadSample(&t.events, sample)
+func (e *indexEditor) Locate(ctx context.Context, sample *record.Record) (string, *record.ChangeEvent, error) {
+	c, err := follow.ReadSample(&e.router.events, sample)
 	if err != nil {
 		return "", nil, err
 	}
-	name, err := t.indexName(c.Table, sample.Topic)
-	if err != nil || t.v.Bool(keyIgnore) {
+	name, err := e.router.indexName(c.Table, sample.Topic)
+	if err != nil || e.v.Bool(keyIgnore) {
 		return name, c, err
 	}
-	if c = t.withKey(sample, c); !c.Table.HasKey() {
+	if c = e.router.withKey(sample, c); !c.Table.HasKey() {
 		return name, nil, follow.ErrNoKey
 	}
-	return name, c, t.owners.Claim(ctx, name, sample, c.Table)
+	return name, c, e.router.owners.Claim(ctx, name, sample, c.Table)
 }
 
 // Inspect implements follow.Target.
-func (t *task) Inspect(ctx context.Context, name string) (follow.Copy, error) {
-	x, err := t.server.readIndex(ctx, name)
+func (e *indexEditor) Inspect(ctx context.Context, name string) (follow.Copy, error) {
+	x, err := e.server.readIndex(ctx, name)
 	if err != nil || len(x.concrete) == 0 {
 		return follow.Copy{}, err
 	}
-	got, err := t.server.count(ctx, name)
+	got, err := e.server.count(ctx, name)
 	hasRows := got.Count > 0 || got.Shards.Failed > 0
 	return follow.Copy{
 		Exists: true, HasRows: hasRows, Columns: slices.Sorted(maps.Keys(x.fields)), Own: x.hasOwn, Designed: !x.own,
@@ -108,35 +128,35 @@ func (sv *server) count(ctx context.Context, name string) (got counted, err erro
 }
 
 // IsForeign implements follow.Target.
-func (t *task) IsForeign(ctx context.Context, name string) (bool, error) {
-	if x, err := t.server.readIndex(ctx, name); err != nil || x.own || len(x.concrete) == 0 {
+func (e *indexEditor) IsForeign(ctx context.Context, name string) (bool, error) {
+	if x, err := e.server.readIndex(ctx, name); err != nil || x.own || len(x.concrete) == 0 {
 		return false, err
 	}
-	found, err := t.Inspect(ctx, name)
+	found, err := e.Inspect(ctx, name)
 	return found.HasRows, err
 }
 
 // fieldOf is fieldFor if the sink declares fields.
-func (t *task) fieldOf(c *record.Column) object {
-	if !t.v.IsSet(tables.Evolution) && c.Name != follow.StampColumn {
+func (e *indexEditor) fieldOf(c *record.Column) object {
+	if !e.v.IsSet(tables.Evolution) && c.Name != follow.StampColumn {
 		return nil
 	}
-	return t.fieldFor(c)
+	return e.fieldFor(c)
 }
 
 // Ensure implements follow.Target. The fields of an index template come before those of the sink.
-func (t *task) Ensure(ctx context.Context, name string, c *record.ChangeEvent) error {
-	x, err := t.server.readIndex(ctx, name)
+func (e *indexEditor) Ensure(ctx context.Context, name string, c *record.ChangeEvent) error {
+	x, err := e.server.readIndex(ctx, name)
 	if err == nil && len(x.concrete) == 0 {
-		if err = t.server.createIndex(ctx, name, x.fields); err == nil {
-			x, err = t.server.readIndex(ctx, name)
+		if err = e.server.createIndex(ctx, name, x.fields); err == nil {
+			x, err = e.server.readIndex(ctx, name)
 		}
 	}
 	missing := object{}
 	for i := range c.Table.Columns {
 		column := &c.Table.Columns[i]
-		have, want := x.fields[column.Name], t.fieldOf(column)
-		refusesNaN := x.own && t.analytics && mayBeNaN(column) && len(have) == 1 && isSameField(have, want)
+		have, want := x.fields[column.Name], e.fieldOf(column)
+		refusesNaN := x.own && e.analytics && mayBeNaN(column) && len(have) == 1 && isSameField(have, want)
 		if have == nil && want != nil || refusesNaN {
 			missing[column.Name] = want
 		}
@@ -145,16 +165,16 @@ func (t *task) Ensure(ctx context.Context, name string, c *record.ChangeEvent) e
 		return err
 	}
 	mapping := object{"properties": missing}
-	if t.analytics && !x.hasTemplates { // the request would replace those of a user
+	if e.analytics && !x.hasTemplates { // the request would replace those of a user
 		mapping["dynamic_templates"] = memberTemplates
 	}
-	return t.server.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", mapping, nil)
+	return e.server.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", mapping, nil)
 }
 
 // RenameTable implements follow.Target.
-func (t *task) RenameTable(ctx context.Context, from, to string) error {
-	x, err := t.server.readIndex(ctx, from)
-	other, otherErr := t.server.readIndex(ctx, to)
+func (e *indexEditor) RenameTable(ctx context.Context, from, to string) error {
+	x, err := e.server.readIndex(ctx, from)
+	other, otherErr := e.server.readIndex(ctx, to)
 	switch {
 	case err != nil || otherErr != nil:
 		return errors.Join(err, otherErr)
@@ -163,33 +183,33 @@ func (t *task) RenameTable(ctx context.Context, from, to string) error {
 	case !x.own:
 		return fmt.Errorf("the sink has not created index %s, and a copy would lack its settings: reindex and delete it", from)
 	}
-	return t.rebuild(ctx, x, to, func(source) {})
+	return e.rebuild(ctx, x, to, func(source) {})
 }
 
 // DropTable implements follow.Target.
-func (t *task) DropTable(ctx context.Context, name string) error {
-	x, err := t.server.readIndex(ctx, name)
+func (e *indexEditor) DropTable(ctx context.Context, name string) error {
+	x, err := e.server.readIndex(ctx, name)
 	if err != nil || len(x.concrete) == 0 {
 		return err
 	}
 	if !x.own && x.concrete[0] != name {
 		return fmt.Errorf("%s is an alias that the sink has not created: remove it yourself", name)
 	}
-	return t.server.request(ctx, http.MethodDelete, pathOf(x.concrete[0]), nil, nil)
+	return e.server.request(ctx, http.MethodDelete, pathOf(x.concrete[0]), nil, nil)
 }
 
 // RenameColumn implements follow.Target. An empty new name removes the field. The mapping of a user's index stays.
-func (t *task) RenameColumn(ctx context.Context, name, from, to string) error {
-	x, err := t.server.readIndex(ctx, name)
+func (e *indexEditor) RenameColumn(ctx context.Context, name, from, to string) error {
+	x, err := e.server.readIndex(ctx, name)
 	if err != nil {
 		return err
 	}
 	change := func(doc source) bool { return moveField(doc, from, to) }
-	if !x.own || t.tc.Tasks > 1 { // a copy would miss the writes of other tasks
-		return t.edit(ctx, x, "", change)
+	if !x.own || e.tc.Tasks > 1 { // a copy would miss the writes of other tasks
+		return e.rewriter.edit(ctx, x, "", change)
 	}
 	moveMapping(x.fields, from, to)
-	return t.rebuild(ctx, x, name, func(doc source) { change(doc) })
+	return e.rebuild(ctx, x, name, func(doc source) { change(doc) })
 }
 
 func moveField[T any](fields map[string]T, from, to string) bool {
@@ -201,25 +221,25 @@ func moveField[T any](fields map[string]T, from, to string) bool {
 }
 
 // DropColumn implements follow.Target.
-func (t *task) DropColumn(ctx context.Context, name, column string) error {
-	return t.RenameColumn(ctx, name, column, "")
+func (e *indexEditor) DropColumn(ctx context.Context, name, column string) error {
+	return e.RenameColumn(ctx, name, column, "")
 }
 
 // Convert implements follow.Target. Documents keep their ids, so a new key needs the reload.
-func (t *task) Convert(ctx context.Context, name string, change follow.Conversion) (lost bool, err error) {
-	found, err := t.Inspect(ctx, name)
+func (e *indexEditor) Convert(ctx context.Context, name string, change follow.Conversion) (lost bool, err error) {
+	found, err := e.Inspect(ctx, name)
 	if lost = change.Rekey && !change.Adopted && found.HasRows; err != nil || !found.Exists || found.Designed {
 		return lost, err
 	}
-	x, err := t.server.readIndex(ctx, name)
+	x, err := e.server.readIndex(ctx, name)
 	if err != nil {
 		return false, err
 	}
 	var changed []*record.Column
 	for _, at := range change.Columns {
 		c := &change.Table.Columns[at]
-		have, want := x.fields[c.Name], t.fieldFor(c)
-		keepsForm := t.collections.chosen() == "" || isPlain(have) == isPlain(want)
+		have, want := x.fields[c.Name], e.fieldFor(c)
+		keepsForm := e.collections.chosen() == "" || isPlain(have) == isPlain(want)
 		isSame := isSameField(have, want) && keepsForm
 		if have == nil || isSame || change.Adopted && want == nil ||
 			!slices.Contains(ownTypes, have["type"]) {
@@ -236,11 +256,12 @@ func (t *task) Convert(ctx context.Context, name string, change follow.Conversio
 	}
 	convert := func(doc source) { lost = convertFields(doc, changed) || lost }
 	if change.Lossless {
-		if err := t.edit(ctx, x, "", func(doc source) bool { convert(doc); return false }); lost || err != nil {
+		err := e.rewriter.edit(ctx, x, "", func(doc source) bool { convert(doc); return false })
+		if lost || err != nil {
 			return lost, err
 		}
 	}
-	err = t.rebuild(ctx, x, name, convert)
+	err = e.rebuild(ctx, x, name, convert)
 	return lost, err
 }
 
@@ -312,26 +333,28 @@ func inShard(doc source, s follow.Shard) bool {
 }
 
 // Fill implements follow.Target.
-func (t *task) Fill(ctx context.Context, name string, c *record.Column, shard follow.Shard) error {
+func (e *indexEditor) Fill(ctx context.Context, name string, c *record.Column, shard follow.Shard) error {
 	value, err := valueFromText(c, follow.Default(c))
 	if err != nil {
 		return err
 	}
-	return t.setField(ctx, name, c.Name, shard, func(source) []byte { return value })
+	return e.setField(ctx, name, c.Name, shard, func(source) []byte { return value })
 }
 
 // CopyColumn implements follow.Target.
-func (t *task) CopyColumn(ctx context.Context, name, from, to string, shard follow.Shard) error {
-	return t.setField(ctx, name, to, shard, func(doc source) []byte { return valueIn(doc, from) })
+func (e *indexEditor) CopyColumn(ctx context.Context, name, from, to string, shard follow.Shard) error {
+	return e.setField(ctx, name, to, shard, func(doc source) []byte { return valueIn(doc, from) })
 }
 
 // setField changes a field in the documents of a shard.
-func (t *task) setField(ctx context.Context, name, field string, shard follow.Shard, value func(source) []byte) error {
-	x, err := t.server.readIndex(ctx, name)
+func (e *indexEditor) setField(
+	ctx context.Context, name, field string, shard follow.Shard, value func(source) []byte,
+) error {
+	x, err := e.server.readIndex(ctx, name)
 	if err != nil {
 		return err
 	}
-	return t.edit(ctx, x, "", func(doc source) bool {
+	return e.rewriter.edit(ctx, x, "", func(doc source) bool {
 		old := valueIn(doc, field)
 		doc[field] = value(doc)
 		return !bytes.Equal(old, doc[field]) && inShard(doc, shard)
@@ -339,10 +362,10 @@ func (t *task) setField(ctx context.Context, name, field string, shard follow.Sh
 }
 
 // Sweep implements follow.Target. Each delete has the version after its document's, so it loses against a later record.
-func (t *task) Sweep(ctx context.Context, name string, rows follow.Stale) error {
-	shape := t.follower.Shape
+func (e *indexEditor) Sweep(ctx context.Context, name string, rows follow.Stale) error {
+	shape := e.follower.Shape
 	replace := func(by func(w *write, old *document) *write) error {
-		return t.rewriteStale(ctx, name, rows, func(h *hit, old *document) []*write {
+		return e.rewriteStale(ctx, name, rows, func(h *hit, old *document) []*write {
 			return []*write{by(&write{place: place{h.Index, h.ID}, version: h.Version + 1}, old)}
 		})
 	}
@@ -380,36 +403,36 @@ func (*task) PlanTargets(
 	}
 	dates := follow.OddDatesByTopic(surveyed)
 	plan := func(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {
-		return t.planTarget(ctx, p, topic, src, dates[topic])
+		return t.editor.planTarget(ctx, p, topic, src, dates[topic])
 	}
 	plans, err := follow.PlanTargets(ctx, config, surveyed, plan)
-	follow.PlanOwners(ctx, t, config, plans)
+	follow.PlanOwners(ctx, t.editor, config, plans)
 	return plans, err
 }
 
 // metadataFields are names that no document may contain.
 var metadataFields = []string{"_index", "_source", "_routing", "_version", "_seq_no", "_ignored", "_field_names"}
 
-func (t *task) planTarget(
+func (e *indexEditor) planTarget(
 	ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table, dates follow.OddDates,
 ) (err error) {
-	if p.Name, err = t.indexName(src, topic); err != nil {
+	if p.Name, err = e.router.indexName(src, topic); err != nil {
 		return err
 	}
-	x, err := t.server.readIndex(ctx, p.Name)
+	x, err := e.server.readIndex(ctx, p.Name)
 	if p.Exists = len(x.concrete) > 0; p.Exists && !x.own {
-		p.Foreign, err = t.IsForeign(ctx, p.Name)
+		p.Foreign, err = e.IsForeign(ctx, p.Name)
 	}
 	for i := range src.Columns {
 		from := &src.Columns[i]
 		c := connectors.ColumnPlan{
 			Name: from.Name, SourceType: from.Type, TargetType: "dynamic", Loss: dates.Loss(from, true),
 		}
-		have, want := x.fields[from.Name], t.fieldFor(from)
-		if x.own && t.follower.Retype && have != nil && want != nil && slices.Contains(ownTypes, have["type"]) {
+		have, want := x.fields[from.Name], e.fieldFor(from)
+		if x.own && e.follower.Retype && have != nil && want != nil && slices.Contains(ownTypes, have["type"]) {
 			have = want // Convert does so
 		}
-		for _, field := range []object{t.fieldOf(from), have} {
+		for _, field := range []object{e.fieldOf(from), have} {
 			if typ, ok := field["type"].(string); ok {
 				c.TargetType = typ
 			} else if hasMembers(field) {
@@ -417,15 +440,15 @@ func (t *task) planTarget(
 			}
 		}
 		if have == nil {
-			have = t.fieldOf(from)
+			have = e.fieldOf(from)
 		}
 		if hasMembers(have) {
 			c.Loss = "a value whose members do not fit the first ones is searchable only by its words"
 		} else if have["enabled"] == false {
-			if c.Loss = "JSON is stored, but not searchable"; !t.analytics {
+			if c.Loss = "JSON is stored, but not searchable"; !e.analytics {
 				c.Loss += tables.UseAnalytics
 			}
-		} else if mayBeNaN(from) && !t.analytics {
+		} else if mayBeNaN(from) && !e.analytics {
 			c.Loss = "NaN and infinity are errors" + tables.UseAnalytics
 		} else if mayBeNaN(from) {
 			c.Loss = "NaN and infinity are stored, but not searchable"
@@ -435,7 +458,7 @@ func (t *task) planTarget(
 		}
 		p.Columns = append(p.Columns, c)
 	}
-	if err == nil && !src.HasKey() && !t.v.Bool(keyIgnore) {
+	if err == nil && !src.HasKey() && !e.v.Bool(keyIgnore) {
 		return follow.ErrNoKey
 	}
 	return err

@@ -15,15 +15,15 @@ import (
 // indexesAtOnce bounds the concurrent requests about single indexes.
 const indexesAtOnce = 16
 
-var _ follow.Forecaster = (*task)(nil)
+var _ follow.Forecaster = (*indexEditor)(nil)
 
 // TableOf implements follow.Forecaster.
-func (t *task) TableOf(r *record.Record) string {
-	c, _ := t.events.Read(r) // take reports the errors
+func (e *indexEditor) TableOf(r *record.Record) string {
+	c, _ := e.router.events.Read(r) // take reports the errors
 	if c == nil {
 		return ""
 	}
-	name, err := t.indexName(c.Table, r.Topic)
+	name, err := e.router.indexName(c.Table, r.Topic)
 	if err != nil {
 		return ""
 	}
@@ -31,11 +31,11 @@ func (t *task) TableOf(r *record.Record) string {
 }
 
 // ExpectTables implements follow.Forecaster. Only analytics needs the mappings of the indexes.
-func (t *task) ExpectTables(ctx context.Context, names []string) error {
-	if !t.analytics {
+func (e *indexEditor) ExpectTables(ctx context.Context, names []string) error {
+	if !e.analytics {
 		return nil
 	}
-	c := &t.collections
+	c := e.collections
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return c.indexes[name] != nil })
 	if found, err := readEach(ctx, names, c.load); err == nil { // otherwise the flush reports the error
 		maps.Copy(c.indexes, found)

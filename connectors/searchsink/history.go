@@ -61,7 +61,7 @@ func (t *task) writeHistory(ctx context.Context) (guilty []error, err error) {
 	for i, d := range docs {
 		p := places[i]
 		if isWideAlias(d.Error) || d.Found && d.Source == nil {
-			return nil, t.blocks(t.pending[p], tables.Errorf(p.index,
+			return nil, t.writer.blocks(t.pending[p], tables.Errorf(p.index,
 				"%s needs %s to be a single index with _source",
 				configdef.Ref(tables.TableShape+"="+tables.History), p.index))
 		}
@@ -79,7 +79,7 @@ func (t *task) writeHistory(ctx context.Context) (guilty []error, err error) {
 			w.void = true
 			continue
 		}
-		r := &t.batch[w.record]
+		r := &t.writer.batch[w.record]
 		c := follow.Change[place, *document]{
 			Key: w.place, Row: w.doc, Deleted: w.doc == nil, TimeUS: w.timeUS, Offset: r.Offset,
 		}
@@ -88,5 +88,5 @@ func (t *task) writeHistory(ctx context.Context) (guilty []error, err error) {
 		}
 		w.doc = c.Row
 	}
-	return t.sendAll(ctx, past)
+	return t.writer.sendAll(ctx, past)
 }

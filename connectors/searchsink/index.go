@@ -139,16 +139,23 @@ const pageSize = 500
 
 var everything = object{"match_all": object{}}
 
+// rewriter reads the documents of an index page by page, and writes changed ones.
+type rewriter struct {
+	server   *server
+	writer   *bulkWriter
+	pageSize int64
+}
+
 // rewrite sends the writes that change returns for each document of a query.
-func (t *task) rewrite(ctx context.Context, name string, query object, change func(*hit) ([]*write, error)) error {
-	if err := t.server.refresh(ctx, name); err != nil {
+func (r rewriter) rewrite(ctx context.Context, name string, query object, change func(*hit) ([]*write, error)) error {
+	if err := r.server.refresh(ctx, name); err != nil {
 		return err
 	}
 	path := pathOf(name) + "/_search?scroll=5m&allow_partial_search_results=false"
-	body := object{"query": query, "version": true, "sort": "_doc", "size": min(pageSize, t.v.Int(keyBatch))}
+	body := object{"query": query, "version": true, "sort": "_doc", "size": r.pageSize}
 	scroll := ""
 	defer func() { // otherwise it expires
-		_ = t.server.request(ctx, http.MethodDelete, "/_search/scroll", object{"scroll_id": scroll}, nil)
+		_ = r.server.request(ctx, http.MethodDelete, "/_search/scroll", object{"scroll_id": scroll}, nil)
 	}()
 	for seen := 0; ; {
 		var page struct {
@@ -159,7 +166,7 @@ func (t *task) rewrite(ctx context.Context, name string, query object, change fu
 				Hits  []hit
 			}
 		}
-		if err := t.server.request(ctx, http.MethodPost, path, body, &page); err != nil {
+		if err := r.server.request(ctx, http.MethodPost, path, body, &page); err != nil {
 			return err
 		}
 		scroll, seen = page.Scroll, seen+len(page.Hits.Hits)
@@ -167,14 +174,14 @@ func (t *task) rewrite(ctx context.Context, name string, query object, change fu
 		if page.Shards.Failed > 0 || len(page.Hits.Hits) == 0 && !done { // a repeated request skips a page
 			return errIncomplete
 		}
-		if err := t.rewritePage(ctx, page.Hits.Hits, change); err != nil || done {
+		if err := r.rewritePage(ctx, page.Hits.Hits, change); err != nil || done {
 			return err
 		}
 		path, body = "/_search/scroll", object{"scroll": "5m", "scroll_id": scroll}
 	}
 }
 
-func (t *task) rewritePage(ctx context.Context, hits []hit, change func(*hit) ([]*write, error)) error {
+func (r rewriter) rewritePage(ctx context.Context, hits []hit, change func(*hit) ([]*write, error)) error {
 	var writes []*write
 	for i := range hits {
 		some, err := change(&hits[i])
@@ -183,7 +190,7 @@ func (t *task) rewritePage(ctx context.Context, hits []hit, change func(*hit) ([
 		}
 		writes = append(writes, some...)
 	}
-	refused, err := t.sendAll(ctx, writes)
+	refused, err := r.writer.sendAll(ctx, writes)
 	if len(refused) > 0 {
 		return errors.Unwrap(refused[0]) // no record is to blame
 	}
@@ -195,16 +202,16 @@ type source = map[string]json.RawMessage
 
 // edit changes the documents of an index, and keeps their versions. It writes them to another index if to is not empty.
 // change reports whether a document must be written.
-func (t *task) edit(ctx context.Context, x *index, to string, change func(source) bool) error {
-	return t.editAs(ctx, x, to, 0, change)
+func (r rewriter) edit(ctx context.Context, x *index, to string, change func(source) bool) error {
+	return r.editAs(ctx, x, to, 0, change)
 }
 
 // editAs is edit with a version for all documents, unless that is 0.
-func (t *task) editAs(ctx context.Context, x *index, to string, version int64, change func(source) bool) error {
-	if err := t.server.checkWholeSource(ctx, x); err != nil {
+func (r rewriter) editAs(ctx context.Context, x *index, to string, version int64, change func(source) bool) error {
+	if err := r.server.checkWholeSource(ctx, x); err != nil {
 		return err
 	}
-	return t.rewrite(ctx, x.name, everything, func(h *hit) ([]*write, error) {
+	return r.rewrite(ctx, x.name, everything, func(h *hit) ([]*write, error) {
 		if !change(h.Source) {
 			return nil, nil
 		}

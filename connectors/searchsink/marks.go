@@ -12,9 +12,9 @@ import (
 )
 
 var (
-	_ follow.Marker      = (*task)(nil)
-	_ follow.TaskMarker  = (*task)(nil)
-	_ follow.TableMarker = (*task)(nil)
+	_ follow.Marker      = (*indexEditor)(nil)
+	_ follow.TaskMarker  = (*indexEditor)(nil)
+	_ follow.TableMarker = (*indexEditor)(nil)
 )
 
 // ConfirmTarget lets a pipeline's worker check that the target has lost no writes.
@@ -32,28 +32,37 @@ func (t *task) ConfirmTarget(ctx context.Context, now bool) error {
 // to a source's topic, so they reject the late writes of any task.
 func (*task) SpreadsSources() {}
 
+// markStore reads and writes the marks that reveal a restore of the target.
+type markStore struct {
+	server    *server
+	connector string
+	// index is the index of versions.
+	index string
+}
+
 // marker keeps the mark of one task as the version of a document.
 type marker struct {
-	t    *task
-	path string
+	server    *server
+	connector string
+	path      string
 }
 
 // MarkerOf implements follow.TaskMarker.
-func (t *task) MarkerOf(task int) follow.Marker {
-	sum := sha256.Sum256([]byte(t.tc.Connector))
-	path := fmt.Sprintf("%s/_doc/mark-%x", pathOf(t.v.String(keyVersions)), sum[:16])
+func (s markStore) MarkerOf(task int) follow.Marker {
+	sum := sha256.Sum256([]byte(s.connector))
+	path := fmt.Sprintf("%s/_doc/mark-%x", pathOf(s.index), sum[:16])
 	if task > 0 {
 		path = fmt.Sprintf("%s-%d", path, task)
 	}
-	return marker{t, path}
+	return marker{s.server, s.connector, path}
 }
 
 // ReadMark implements follow.Marker.
-func (t *task) ReadMark(ctx context.Context) (int64, error) { return t.MarkerOf(0).ReadMark(ctx) }
+func (s markStore) ReadMark(ctx context.Context) (int64, error) { return s.MarkerOf(0).ReadMark(ctx) }
 
 // WriteMark implements follow.Marker.
-func (t *task) WriteMark(ctx context.Context, mark int64) error {
-	return t.MarkerOf(0).WriteMark(ctx, mark)
+func (s markStore) WriteMark(ctx context.Context, mark int64) error {
+	return s.MarkerOf(0).WriteMark(ctx, mark)
 }
 
 // ReadMark implements follow.Marker.
@@ -61,7 +70,7 @@ func (m marker) ReadMark(ctx context.Context) (int64, error) {
 	var got struct {
 		Version int64 `json:"_version"`
 	}
-	err := m.t.server.request(ctx, http.MethodGet, m.path, nil, &got)
+	err := m.server.request(ctx, http.MethodGet, m.path, nil, &got)
 	if se, ok := errors.AsType[*statusError](err); ok && se.status == http.StatusNotFound {
 		return 0, nil
 	}
@@ -71,25 +80,25 @@ func (m marker) ReadMark(ctx context.Context) (int64, error) {
 // WriteMark implements follow.Marker.
 func (m marker) WriteMark(ctx context.Context, mark int64) error {
 	path := fmt.Sprintf("%s?version_type=external_gte&version=%d", m.path, mark)
-	return m.t.server.request(ctx, http.MethodPut, path, object{"connector": m.t.tc.Connector}, nil)
+	return m.server.request(ctx, http.MethodPut, path, object{"connector": m.connector}, nil)
 }
 
 // ReadTableMarks implements follow.TableMarker. An index of the sink has the mark 1. One that the
 // server has created for a write after a deletion has none.
-func (t *task) ReadTableMarks(ctx context.Context, names []string) (map[string]int64, error) {
+func (s markStore) ReadTableMarks(ctx context.Context, names []string) (map[string]int64, error) {
 	marks := map[string]int64{}
 	for rest := names; len(rest) > 0; {
 		path := pathOf(rest[0])
 		for rest = rest[1:]; len(rest) > 0 && len(path) < pathBytesMax; rest = rest[1:] {
 			path += "," + url.PathEscape(rest[0])
 		}
-		t.readMarksAt(ctx, path, marks)
+		s.readMarksAt(ctx, path, marks)
 	}
 	for _, name := range names {
 		if _, isRead := marks[name]; isRead {
 			continue
 		}
-		x, err := t.server.readIndex(ctx, name)
+		x, err := s.server.readIndex(ctx, name)
 		if err != nil {
 			return nil, err
 		}
@@ -105,7 +114,7 @@ const pathBytesMax = 3000
 
 // readMarksAt adds the marks of several indexes, and of their aliases. After an error it adds none,
 // and the requests for single indexes report the cause.
-func (t *task) readMarksAt(ctx context.Context, path string, marks map[string]int64) {
+func (s markStore) readMarksAt(ctx context.Context, path string, marks map[string]int64) {
 	var got map[string]struct {
 		Aliases  object
 		Mappings struct {
@@ -113,7 +122,7 @@ func (t *task) readMarksAt(ctx context.Context, path string, marks map[string]in
 		}
 	}
 	const query = "?ignore_unavailable=true&filter_path=**.aliases,**.mappings._meta"
-	if t.server.request(ctx, http.MethodGet, path+query, nil, &got) != nil {
+	if s.server.request(ctx, http.MethodGet, path+query, nil, &got) != nil {
 		return
 	}
 	for name, x := range got {

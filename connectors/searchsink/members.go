@@ -34,15 +34,15 @@ func memberTemplate(guessed, typ string) object {
 }
 
 // fieldFor returns the mapping of a column for the sink's purpose.
-func (t *task) fieldFor(c *record.Column) object {
-	if t.analytics && c.Family == record.FamilyJSON && !c.Untyped && c.Name != "_id" {
-		if t.collections.inEvent && t.collections.chosen() != extendedValues {
+func (e *indexEditor) fieldFor(c *record.Column) object {
+	if e.analytics && c.Family == record.FamilyJSON && !c.Untyped && c.Name != "_id" {
+		if e.collections.inEvent && e.collections.chosen() != extendedValues {
 			return plainField
 		}
 		return objectField
 	}
 	field := fieldFor(c)
-	if t.analytics && mayBeNaN(c) && field != nil {
+	if e.analytics && mayBeNaN(c) && field != nil {
 		field["ignore_malformed"] = true
 	}
 	return field
@@ -102,14 +102,14 @@ func (d *document) wrap(x *index, objects bool) (found bool) {
 
 // sendAsText repeats the writes that the server has refused, with JSON values as text. It returns
 // the blame that remains.
-func (t *task) sendAsText(ctx context.Context, writes []*write, refused []error) (_ []error, err error) {
+func (b *bulkWriter) sendAsText(ctx context.Context, writes []*write, refused []error) (_ []error, err error) {
 	indexes := map[string]*index{}
 	for _, objects := range []bool{false, true} {
 		writes = slices.DeleteFunc(slices.Clone(writes), func(w *write) bool { return w.takenBy != "" })
 		wrapped := map[*write]bool{}
 		for _, w := range writes {
 			if indexes[w.index] == nil {
-				indexes[w.index], err = t.server.readIndex(ctx, w.index)
+				indexes[w.index], err = b.server.readIndex(ctx, w.index)
 				if err != nil {
 					return nil, err
 				}
@@ -121,12 +121,12 @@ func (t *task) sendAsText(ctx context.Context, writes []*write, refused []error)
 		if len(wrapped) == 0 {
 			continue
 		}
-		if refused, err = t.send(ctx, writes, nil); err != nil {
+		if refused, err = b.send(ctx, writes, nil); err != nil {
 			return nil, err
 		}
 		for w := range wrapped {
 			if objects && w.takenBy != "" {
-				t.counts.Objects++
+				b.counts.Objects++
 			}
 		}
 	}

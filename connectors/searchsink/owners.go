@@ -15,7 +15,11 @@ import (
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
-var _ contract.TableReleaser = (*task)(nil)
+var (
+	_ contract.TableReleaser  = (*task)(nil)
+	_ follow.ListingLedger    = (*indexEditor)(nil)
+	_ follow.ForgettingLedger = (*indexEditor)(nil)
+)
 
 // ownerDocument is the record of an index's owner, in the index of versions. Its text fields have
 // prefixes or are encoded, so that the server never takes one for a date.
@@ -40,8 +44,15 @@ func ownerTerm(name string) string {
 	return fmt.Sprintf("owner%x", sum[:16])
 }
 
-func (t *task) ownerPath(index string) string {
-	return pathOf(t.v.String(keyVersions)) + "/_doc/" + ownerTerm(index)
+// ownerLedger stores which pipeline owns each index.
+type ownerLedger struct {
+	server *server
+	// index is the index of versions.
+	index string
+}
+
+func (l ownerLedger) ownerPath(index string) string {
+	return pathOf(l.index) + "/_doc/" + ownerTerm(index)
 }
 
 func unlessNotFound(err error) error {
@@ -67,19 +78,20 @@ func decodeOwners(hits []ownerHit) (map[string]guard.Owner, error) {
 }
 
 // ReadOwners implements follow.Ledger.
-func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
+func (l ownerLedger) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
 	hits := make([]ownerHit, len(names))
 	if len(names) == 1 { // its error then names no other table
-		if err := unlessNotFound(t.server.request(ctx, http.MethodGet, t.ownerPath(names[0]), nil, &hits[0])); err != nil {
+		err := unlessNotFound(l.server.request(ctx, http.MethodGet, l.ownerPath(names[0]), nil, &hits[0]))
+		if err != nil {
 			return nil, err
 		}
 		return decodeOwners(hits)
 	}
 	places := make([]place, len(names))
 	for i, name := range names {
-		places[i] = place{t.v.String(keyVersions), ownerTerm(name)}
+		places[i] = place{l.index, ownerTerm(name)}
 	}
-	docs, err := t.server.get(ctx, places, true)
+	docs, err := l.server.get(ctx, places, true)
 	if err != nil {
 		return nil, err
 	}
@@ -90,11 +102,11 @@ func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard
 }
 
 // ListOwners implements follow.ListingLedger.
-func (t *task) ListOwners(ctx context.Context, pipeline string) (map[string]guard.Owner, error) {
+func (l ownerLedger) ListOwners(ctx context.Context, pipeline string) (map[string]guard.Owner, error) {
 	const hitsMax = 10_000 // the server's limit for a search
 	var got struct{ Hits struct{ Hits []ownerHit } }
 	query := object{"size": hitsMax, "query": object{"term": object{"owner_pipeline": ownerTerm(pipeline)}}}
-	err := t.server.request(ctx, http.MethodPost, pathOf(t.v.String(keyVersions))+"/_search", query, &got)
+	err := l.server.request(ctx, http.MethodPost, pathOf(l.index)+"/_search", query, &got)
 	if unlessNotFound(err) != nil {
 		return nil, err
 	}
@@ -102,11 +114,11 @@ func (t *task) ListOwners(ctx context.Context, pipeline string) (map[string]guar
 }
 
 // WriteOwners implements follow.Ledger.
-func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {
+func (l ownerLedger) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {
 	for name, o := range owners {
 		text, _ := json.Marshal(ownedIndex{name, o}) // it has only text and booleans
 		document := object{"owner_pipeline": ownerTerm(o.Pipeline), "owner_record": string(text)}
-		if err := t.server.request(ctx, http.MethodPut, t.ownerPath(name)+"?refresh=true", document, nil); err != nil {
+		if err := l.server.request(ctx, http.MethodPut, l.ownerPath(name)+"?refresh=true", document, nil); err != nil {
 			return err
 		}
 	}
@@ -114,13 +126,13 @@ func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) e
 }
 
 // DeleteOwner implements follow.ForgettingLedger.
-func (t *task) DeleteOwner(ctx context.Context, name string) error {
-	return unlessNotFound(t.server.request(ctx, http.MethodDelete, t.ownerPath(name), nil, nil))
+func (l ownerLedger) DeleteOwner(ctx context.Context, name string) error {
+	return unlessNotFound(l.server.request(ctx, http.MethodDelete, l.ownerPath(name), nil, nil))
 }
 
 // HasTable implements follow.Ledger.
-func (t *task) HasTable(ctx context.Context, name string) (bool, error) {
-	x, err := t.server.readIndex(ctx, name)
+func (l ownerLedger) HasTable(ctx context.Context, name string) (bool, error) {
+	x, err := l.server.readIndex(ctx, name)
 	return err == nil && len(x.concrete) > 0, err
 }
 
@@ -131,5 +143,5 @@ func (*task) ReleaseTables(ctx context.Context, config map[string]string) error 
 	if err := t.Open(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}); err != nil {
 		return err
 	}
-	return follow.ReleaseTables(ctx, t, config)
+	return follow.ReleaseTables(ctx, t.editor, config)
 }

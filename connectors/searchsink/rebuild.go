@@ -16,19 +16,19 @@ const metaRebuild = "millrace_rebuild"
 
 // rebuild copies an own index into a new one with x.fields, because no mapping can lose a field or
 // change its type. One request then makes name an alias of the new index, and deletes the old one.
-func (t *task) rebuild(ctx context.Context, x *index, name string, change func(source)) error {
+func (e *indexEditor) rebuild(ctx context.Context, x *index, name string, change func(source)) error {
 	next := name + "__millrace1"
 	if next == x.concrete[0] {
 		next = name + "__millrace2"
 	}
-	err := t.prepareCopy(ctx, x, next, change)
+	err := e.prepareCopy(ctx, x, next, change)
 	if err == nil {
-		err = t.publishCopy(ctx, x, next, name)
+		err = e.publishCopy(ctx, x, next, name)
 	}
 	if err == nil {
 		return nil
 	}
-	if now, readErr := t.server.readIndex(ctx, name); readErr == nil && slices.Contains(now.concrete, next) {
+	if now, readErr := e.server.readIndex(ctx, name); readErr == nil && slices.Contains(now.concrete, next) {
 		return connectors.Retriable(err) // the swap of an earlier attempt has arrived
 	}
 	return err
@@ -36,40 +36,40 @@ func (t *task) rebuild(ctx context.Context, x *index, name string, change func(s
 
 // prepareCopy fills the index next with the changed documents of x. It keeps the finished copy of
 // an earlier attempt, whose swap may still be on its way and would publish a half-filled index.
-func (t *task) prepareCopy(ctx context.Context, x *index, next string, change func(source)) error {
-	id, err := t.rebuildID(ctx, x)
+func (e *indexEditor) prepareCopy(ctx context.Context, x *index, next string, change func(source)) error {
+	id, err := e.rebuildID(ctx, x)
 	if err != nil {
 		return err
 	}
-	left, err := t.server.readIndex(ctx, next)
+	left, err := e.server.readIndex(ctx, next)
 	if err != nil {
 		return err
 	}
 	if id != "" && left.rebuildID == id { // change must still see the documents: it counts lost values
-		return t.edit(ctx, x, "", func(doc source) bool { change(doc); return false })
+		return e.rewriter.edit(ctx, x, "", func(doc source) bool { change(doc); return false })
 	}
-	if err := t.discardCopy(ctx, left, x.concrete[0]); err != nil {
+	if err := e.discardCopy(ctx, left, x.concrete[0]); err != nil {
 		return err
 	}
-	old, err := t.server.designOf(ctx, x.concrete[0])
+	old, err := e.server.designOf(ctx, x.concrete[0])
 	if err != nil {
 		return err
 	}
-	if err := t.createLike(ctx, next, old, x.fields, nil, func() error {
-		return t.edit(ctx, x, next, func(doc source) bool { change(doc); return true })
+	if err := e.createLike(ctx, next, old, x.fields, nil, func() error {
+		return e.rewriter.edit(ctx, x, next, func(doc source) bool { change(doc); return true })
 	}); err != nil {
 		return err
 	}
-	return t.markFinished(ctx, next, id)
+	return e.markFinished(ctx, next, id)
 }
 
 // rebuildID returns an id that all attempts of one rebuild share, or "" outside a table event. The
 // table gets no later change until its event is applied, so these attempts copy the same documents.
-func (t *task) rebuildID(ctx context.Context, x *index) (string, error) {
-	if t.event == nil {
+func (e *indexEditor) rebuildID(ctx context.Context, x *index) (string, error) {
+	if e.event == nil {
 		return "", nil
 	}
-	version, err := t.eventVersion(ctx)
+	version, err := e.eventVersion(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -78,8 +78,8 @@ func (t *task) rebuildID(ctx context.Context, x *index) (string, error) {
 }
 
 // markFinished stores the id of a rebuild in the index that it has filled.
-func (t *task) markFinished(ctx context.Context, name, id string) error {
-	d, err := t.server.designOf(ctx, name)
+func (e *indexEditor) markFinished(ctx context.Context, name, id string) error {
+	d, err := e.server.designOf(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -88,12 +88,12 @@ func (t *task) markFinished(ctx context.Context, name, id string) error {
 		return fmt.Errorf("read _meta of index %s: %w", name, err)
 	}
 	meta[metaRebuild] = json.RawMessage(`"` + id + `"`)
-	return t.server.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", object{"_meta": meta}, nil)
+	return e.server.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", object{"_meta": meta}, nil)
 }
 
 // publishCopy deletes the index of x, and gives its aliases and name to the index next.
-func (t *task) publishCopy(ctx context.Context, x *index, next, name string) error {
-	old, err := t.server.designOf(ctx, x.concrete[0])
+func (e *indexEditor) publishCopy(ctx context.Context, x *index, next, name string) error {
+	old, err := e.server.designOf(ctx, x.concrete[0])
 	if err != nil {
 		return err
 	}
@@ -107,13 +107,13 @@ func (t *task) publishCopy(ctx context.Context, x *index, next, name string) err
 			actions = append(actions, object{"add": add})
 		}
 	}
-	return t.server.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
+	return e.server.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
 }
 
 // discardCopy deletes the index that an interrupted rebuild has left, but only while the original
 // exists. The last request of that rebuild may still wait in the server's queue, and makes the copy
 // the only index.
-func (t *task) discardCopy(ctx context.Context, left *index, original string) error {
+func (e *indexEditor) discardCopy(ctx context.Context, left *index, original string) error {
 	if len(left.concrete) == 0 {
 		return nil
 	}
@@ -121,11 +121,11 @@ func (t *task) discardCopy(ctx context.Context, left *index, original string) er
 	if aliased == name {
 		// The server applies both actions or none, and refuses an alias for a missing index.
 		actions := []object{{"remove_index": object{"index": name}}, {"add": object{"index": original, "alias": name}}}
-		if err := t.server.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil); err != nil {
+		if err := e.server.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil); err != nil {
 			return connectors.Retriable(fmt.Errorf("delete the unfinished copy %s of index %s: %w", name, original, err))
 		}
 		aliased = original
 	}
 	actions := []object{{"remove": object{"index": aliased, "alias": name}}}
-	return t.server.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
+	return e.server.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
 }

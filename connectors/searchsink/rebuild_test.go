@@ -21,7 +21,7 @@ func TestRebuildAfterInterruption(t *testing.T) {
 		prefix, ctx := s.Prefix(t), t.Context()
 		name := prefix + "x"
 		k, tab := open(t, s, prefix, "schema.evolution", "evolve"), table("x", "id int")
-		if err := k.Ensure(ctx, name, &record.ChangeEvent{Table: tab}); err != nil {
+		if err := k.editor.Ensure(ctx, name, &record.ChangeEvent{Table: tab}); err != nil {
 			t.Fatal(err)
 		}
 		mustPut(t, k, at(0, record.OpCreate, tab, record.Int(1)))
@@ -31,11 +31,11 @@ func TestRebuildAfterInterruption(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := k.rebuild(ctx, before, name, func(source) {}); err != nil {
+			if err := k.editor.rebuild(ctx, before, name, func(source) {}); err != nil {
 				t.Fatalf("with the remains %s: %v", remains, err)
 			}
 			// This attempt has read the index before the server applied the swap.
-			if err := k.rebuild(ctx, before, name, func(source) {}); !connectors.IsRetriable(err) {
+			if err := k.editor.rebuild(ctx, before, name, func(source) {}); !connectors.IsRetriable(err) {
 				t.Errorf("a rebuild of a replaced index: got %v, want a retriable error", err)
 			}
 			checkContents(t, s, name, map[string]string{"1": `{"id":1}`})
@@ -80,20 +80,20 @@ func TestRebuildWithDelayedSwap(t *testing.T) {
 		front := httptest.NewServer(proxy)
 		defer front.Close()
 		k, tab := open(t, s, prefix, "schema.evolution", "evolve", keyURL, front.URL), table("x", "id int")
-		if err := k.Ensure(ctx, name, &record.ChangeEvent{Table: tab}); err != nil {
+		if err := k.editor.Ensure(ctx, name, &record.ChangeEvent{Table: tab}); err != nil {
 			t.Fatal(err)
 		}
 		mustPut(t, k, at(0, record.OpCreate, tab, record.Int(1)), at(1, record.OpCreate, tab, record.Int(2)))
 
-		k.event = &record.Record{Topic: "t", Offset: 2}
+		k.editor.event = &record.Record{Topic: "t", Offset: 2}
 		for attempt := 1; attempt <= 2; attempt++ {
-			if err := k.RenameColumn(ctx, name, "id", "no"); !connectors.IsRetriable(err) {
+			if err := k.editor.RenameColumn(ctx, name, "id", "no"); !connectors.IsRetriable(err) {
 				t.Errorf("attempt %d: got %v, want a retriable error", attempt, err)
 			}
 		}
 		want := map[string]string{"1": `{"no":1}`, "2": `{"no":2}`}
 		checkContents(t, s, name, want)
-		if err := k.RenameColumn(ctx, name, "id", "no"); err != nil {
+		if err := k.editor.RenameColumn(ctx, name, "id", "no"); err != nil {
 			t.Fatal(err)
 		}
 		checkContents(t, s, name, want)

@@ -44,7 +44,7 @@ func (*task) NameCopies(ctx context.Context, config map[string]string, surveyed 
 	}
 	return follow.PlanTargets(ctx, config, surveyed,
 		func(_ context.Context, p *connectors.TargetPlan, topic string, src *record.Table) (err error) {
-			p.Name, err = t.indexName(src, topic)
+			p.Name, err = t.router.indexName(src, topic)
 			return err
 		})
 }
@@ -86,7 +86,7 @@ func (*task) ScanKeys(ctx context.Context, config map[string]string, name string
 	}
 	var list []connectors.ScannedColumn
 	var values [][]byte
-	err = t.rewrite(ctx, name, query, func(h *hit) ([]*write, error) {
+	err = t.editor.rewriter.rewrite(ctx, name, query, func(h *hit) ([]*write, error) {
 		if list == nil {
 			list = scannedColumns(x, m, h.Source)
 			if err := columns(list); err != nil {

@@ -109,7 +109,8 @@ func TestOldRecordsChangeNothing(t *testing.T) {
 			}
 		}
 		again := open(t, s, prefix)
-		again.tc.VoidBelow = func(connectors.TopicPartition) uint64 { return 7 } // somebody has altered the offsets
+		// Somebody has altered the offsets.
+		again.bases.tc.VoidBelow = func(connectors.TopicPartition) uint64 { return 7 }
 		mustPut(t, again, history[0])
 		if got := contents(t, s, prefix+"orders")["1"]; got != `{"id":1,"v":"a"}` {
 			t.Errorf("what was read again on purpose: %s", got)

@@ -186,7 +186,8 @@ func (t *task) complete(ctx context.Context, writes []*write) (guilty []error, e
 			continue
 		}
 		if err := mappings[d.Index].check(w.doc.lacks, d); err != nil {
-			return nil, t.blocks(w, tables.Errorf(w.index, "cannot update a document of index %s: %w", d.Index, err))
+			return nil, t.writer.blocks(w,
+				tables.Errorf(w.index, "cannot update a document of index %s: %w", d.Index, err))
 		}
 		old, err := d.document()
 		if err != nil {

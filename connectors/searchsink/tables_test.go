@@ -39,7 +39,7 @@ func TestTableCases(t *testing.T) {
 		},
 		Column: columnIn(s, prefix),
 		Columns: func(t testing.TB, table string) []string {
-			found, err := open(t, s, prefix).Inspect(t.Context(), prefix+table)
+			found, err := open(t, s, prefix).editor.Inspect(t.Context(), prefix+table)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -61,7 +61,7 @@ func TestSweepAndPlan(t *testing.T) {
 	for i := range int64(6) {
 		mustPut(t, k, at(i, record.OpCreate, tab, record.Int(i), record.Int(i)))
 	}
-	if err := k.Sweep(t.Context(), prefix+"x", follow.Stale{Stamp: 5}); err != nil {
+	if err := k.editor.Sweep(t.Context(), prefix+"x", follow.Stale{Stamp: 5}); err != nil {
 		t.Fatal(err)
 	}
 	checkContents(t, s, prefix+"x", map[string]string{"5": `{"id":5,"_millrace_reload":5}`})

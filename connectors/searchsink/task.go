@@ -1,14 +1,10 @@
 package searchsink
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -17,29 +13,24 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
+// task collects the last change of each document between two flushes. Its parts do the other jobs.
 type task struct {
-	tc       connectors.TaskContext
-	v        configdef.Values
-	server   *server
-	keyWatch *keyWatch
-	events   tables.Reader
-	keys     tables.Keys
-	owners   *tables.Owners
-	names    tables.Namer
-	follower *follow.Follower
-	event    *record.Record // the sample of the table event that is being applied
+	tc          connectors.TaskContext
+	v           configdef.Values
+	server      *server
+	keyWatch    *keyWatch
+	follower    *follow.Follower
+	router      *router
+	bases       *versionBases
+	collections *collections
+	writer      *bulkWriter
+	editor      *indexEditor
+	analytics   bool
+
 	counts   follow.Counts
 	versions follow.Versions[place, *document]
-	// ownKeys has the topics whose rows contain their keys.
-	ownKeys map[string]bool
-	// bases are the first version numbers of partitions.
-	bases     map[connectors.TopicPartition]int64
-	pending   map[place]*write
-	order     []*write
-	batch     []record.Record // what was put since the last flush
-	analytics bool
-	// collections has the form of MongoDB's documents.
-	collections collections
+	pending  map[place]*write
+	order    []*write
 }
 
 var _ connectors.SinkTask = (*task)(nil)
@@ -70,21 +61,39 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	if len(problems) > 0 {
 		return configdef.AsError(problems)
 	}
-	t.tc, t.v, t.events = tc, v, tables.Reader{Sink: "elasticsearch"}
-	t.names = tables.Namer{Format: v.String(keyIndex), Routes: tables.RoutesOf(v)}
-	// documentOf leaves a key column of this name out of the document.
-	t.keys, t.owners = tables.Keys{Plain: "_id"}, tables.NewOwners(tc, keyIndex, v.String(keyIndex))
-	t.bases, t.pending = map[connectors.TopicPartition]int64{}, map[place]*write{}
-	t.ownKeys = map[string]bool{}
-	t.follower, t.analytics = t.newFollower(), tables.ForAnalytics(v)
-	t.collections = collections{t: t, indexes: map[string]*plainIndex{}}
 	client, err := connect(ctx, v)
 	if err != nil {
 		return err
 	}
-	t.server = &server{client: client, tc: tc, v: v}
-	t.keyWatch = &keyWatch{tc: tc, server: t.server, current: map[route]*keyNote{}}
+	t.assemble(tc, v, &server{client: client, tc: tc, v: v})
 	return nil
+}
+
+// assemble creates the task's parts. It sends no requests.
+func (t *task) assemble(tc connectors.TaskContext, v configdef.Values, sv *server) {
+	t.tc, t.v, t.server = tc, v, sv
+	t.analytics, t.pending = tables.ForAnalytics(v), map[place]*write{}
+	// The follower calls the editor, which asks the follower. So the editor is filled below.
+	t.editor = &indexEditor{}
+	t.follower = newFollower(tc, v, t.editor)
+
+	versions := v.String(keyVersions)
+	t.router = newRouter(tc, v)
+	t.keyWatch = &keyWatch{tc: tc, server: sv, current: map[route]*keyNote{}}
+	t.bases = &versionBases{tc: tc, server: sv, index: versions, known: map[connectors.TopicPartition]int64{}}
+	t.collections = &collections{
+		tc: tc, v: v, server: sv, follower: t.follower, counts: &t.counts, analytics: t.analytics,
+		indexes: map[string]*plainIndex{},
+	}
+	t.writer = &bulkWriter{v: v, server: sv, collections: t.collections, counts: &t.counts, analytics: t.analytics}
+	*t.editor = indexEditor{
+		ownerLedger: ownerLedger{server: sv, index: versions},
+		markStore:   markStore{server: sv, connector: tc.Connector, index: versions},
+		rewriter:    rewriter{server: sv, writer: t.writer, pageSize: min(pageSize, v.Int(keyBatch))},
+
+		tc: tc, v: v, server: sv, follower: t.follower, router: t.router, bases: t.bases, collections: t.collections,
+		writer: t.writer, analytics: t.analytics,
+	}
 }
 
 // Put implements connectors.SinkTask.
@@ -93,10 +102,10 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 	if err != nil {
 		return err
 	}
-	t.batch = records
+	t.writer.batch = records
 	for i := range records {
 		tp := connectors.TopicPartition{Topic: records[i].From(), Partition: records[i].Partition}
-		base, err := t.baseOf(ctx, tp, records[i].Offset)
+		base, err := t.bases.baseOf(ctx, tp, records[i].Offset)
 		if err != nil {
 			t.reset()
 			return err
@@ -112,17 +121,17 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 // reset forgets what was put and not flushed: it comes again.
 func (t *task) reset() {
 	clear(t.pending)
-	t.order, t.batch = t.order[:0], nil
+	t.order, t.writer.batch = t.order[:0], nil
 }
 
 func (t *task) take(ctx context.Context, r *record.Record, version int64, at int) error {
-	c, err := t.events.Read(r)
+	c, err := t.router.events.Read(r)
 	if err != nil {
 		return err
 	}
 	ignoreKey := t.v.Bool(keyIgnore)
 	if !ignoreKey {
-		c = t.withKey(r, c)
+		c = t.router.withKey(r, c)
 	}
 	if c == nil {
 		return nil
@@ -131,7 +140,7 @@ func (t *task) take(ctx context.Context, r *record.Record, version int64, at int
 		return fmt.Errorf("table %s.%s was truncated at the source, but the sink does not truncate: empty the index yourself "+
 			"and skip the record", c.Table.Database, c.Table.Name)
 	}
-	index, err := t.indexName(c.Table, r.Topic)
+	index, err := t.router.indexName(c.Table, r.Topic)
 	if err != nil {
 		return err
 	}
@@ -151,7 +160,7 @@ func (t *task) take(ctx context.Context, r *record.Record, version int64, at int
 		t.add(&write{place: place{index, idOfRecord(r)}, version: version, doc: doc, record: at, declared: declared})
 		return nil
 	}
-	if err := t.owners.Claim(ctx, index, r, c.Table); err != nil {
+	if err := t.router.owners.Claim(ctx, index, r, c.Table); err != nil {
 		return err
 	}
 	key := c.Table.Key
@@ -206,29 +215,6 @@ func (t *task) take(ctx context.Context, r *record.Record, version int64, at int
 	return nil
 }
 
-func (t *task) indexName(src *record.Table, topic string) (string, error) {
-	name := strings.ToLower(t.names.Name(src, topic))
-	if err := checkIndex(name); err != nil {
-		return name, tables.Errorf(name, "index %q: %w", name, configdef.WithAdvice(err, configdef.Advice{
-			Connector: "; set " + keyIndex + ", or add a route for the table",
-			Pipeline:  "; add a route for the table",
-		}))
-	}
-	return name, nil
-}
-
-// withKey returns the change with the key of its document. It ignores the plain key of a tombstone if the topic's rows
-// have their own keys: that value may be another column's, and so the id of another document.
-func (t *task) withKey(r *record.Record, c *record.ChangeEvent) *record.ChangeEvent {
-	switch {
-	case c == nil && t.ownKeys[r.Topic]:
-		return nil
-	case c != nil && c.Table.Database != "" && len(c.Table.RecordKey()) > 0:
-		t.ownKeys[r.Topic] = true
-	}
-	return t.keys.Event(r, c)
-}
-
 // add replaces the earlier write of the document.
 func (t *task) add(w *write) {
 	if old := t.pending[w.place]; old != nil {
@@ -239,19 +225,6 @@ func (t *task) add(w *write) {
 	}
 	t.pending[w.place] = w
 	t.order = append(t.order, w)
-}
-
-// checkIndex refuses names that the servers refuse, some of them together with the whole bulk request.
-func checkIndex(name string) error {
-	switch {
-	case name == "" || len(name) > 255 || name == "." || name == "..":
-		return errors.New("the name must have 1 to 255 bytes")
-	case strings.ContainsAny(name, "\\/*?\"<>| ,#:") || strings.ToLower(name) != name:
-		return errors.New(`the name must be in lower case, and must not contain \ / * ? " < > | , # : or blanks`)
-	case strings.ContainsAny(name[:1], "-_+"):
-		return errors.New("the name must not begin with -, _ or +")
-	}
-	return nil
 }
 
 // Flush implements connectors.SinkTask.
@@ -268,7 +241,7 @@ func (t *task) Flush(ctx context.Context) error {
 		return err
 	}
 	writes = slices.DeleteFunc(writes, func(w *write) bool { return w.doc != nil && len(w.doc.lacks) > 0 })
-	refused, err := t.sendAll(ctx, writes)
+	refused, err := t.writer.sendAll(ctx, writes)
 	if err != nil {
 		return err
 	}
@@ -277,7 +250,7 @@ func (t *task) Flush(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		failed, err := t.sendAll(ctx, deletes)
+		failed, err := t.writer.sendAll(ctx, deletes)
 		if err != nil {
 			return err
 		}
@@ -294,131 +267,6 @@ func (t *task) Flush(ctx context.Context) error {
 	t.counts.Report(t.tc)
 	t.follower.CheckOwnTables(ctx)
 	return nil
-}
-
-// sendAll writes documents in requests of the configured size. It returns blame for those that the server refuses.
-func (t *task) sendAll(ctx context.Context, writes []*write) (guilty []error, err error) {
-	if t.analytics {
-		if err := t.collections.prepare(ctx, writes); err != nil {
-			return nil, err
-		}
-	}
-	var body []byte
-	from := 0
-	for i, w := range writes {
-		body = w.append(body)
-		if i+1 < len(writes) && i+1-from < int(t.v.Int(keyBatch)) && int64(len(body)) < t.v.Int(keyBytes) {
-			continue
-		}
-		refused, err := t.send(ctx, writes[from:i+1], body)
-		if len(refused) > 0 && t.analytics {
-			refused, err = t.sendAsText(ctx, writes[from:i+1], refused)
-		}
-		if err != nil {
-			return nil, err
-		}
-		guilty = append(guilty, refused...)
-		body, from = body[:0], i+1
-		t.server.moved()
-	}
-	return guilty, nil
-}
-
-// append writes an action of a bulk request, and its document. Several records of one message share a version, so the
-// server must also take an equal one.
-func (w *write) append(dst []byte) []byte {
-	if w.creates {
-		dst = append(appendString(append(dst, `{"create":{"_index":`...), w.index), `,"_id":`...)
-		return append(w.doc.append(append(appendString(dst, w.id), "}}\n"...)), '\n')
-	}
-	action := `{"index":{"_index":`
-	if w.doc == nil {
-		action = `{"delete":{"_index":`
-	}
-	dst = append(appendString(append(dst, action...), w.index), `,"_id":`...)
-	condition := `,"version_type":"external_gte","version":`
-	if w.once {
-		condition = `,"version_type":"external","version":`
-	}
-	dst = append(appendString(dst, w.id), condition...)
-	dst = append(strconv.AppendInt(dst, w.version, 10), "}}\n"...)
-	if w.doc != nil {
-		dst = append(w.doc.append(dst), '\n')
-	}
-	return dst
-}
-
-// send writes documents with one request, or with several where some of them must be repeated. It returns blame for
-// those that the server refuses.
-func (t *task) send(ctx context.Context, writes []*write, body []byte) (guilty []error, err error) {
-	err = t.server.patiently(ctx, func() error {
-		if body == nil {
-			for _, w := range writes {
-				body = w.append(body)
-			}
-		}
-		refused, again, err := t.bulk(ctx, writes, body)
-		guilty = append(guilty, refused...)
-		if len(again) > 0 {
-			writes, body = again, nil
-		}
-		return err
-	})
-	if se, ok := errors.AsType[*statusError](err); ok && se.status == http.StatusRequestEntityTooLarge {
-		if len(writes) == 1 {
-			err := fmt.Errorf("cannot write to %s: the document has %d bytes, more than the server accepts: %w",
-				writes[0].index, len(body), err)
-			return append(guilty, &connectors.RecordError{Index: writes[0].record, Err: err}), nil
-		}
-		for half := range slices.Chunk(writes, (len(writes)+1)/2) {
-			refused, err := t.send(ctx, half, nil)
-			if err != nil {
-				return nil, err
-			}
-			guilty = append(guilty, refused...)
-		}
-		return guilty, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("cannot write documents: %w", err)
-	}
-	return guilty, nil
-}
-
-// item is the result of one action.
-type item struct {
-	Index  string `json:"_index"`
-	Status int
-	Error  *cause
-}
-
-// bulk sends a request once. again are the writes that may pass later; err then says why.
-func (t *task) bulk(ctx context.Context, writes []*write, body []byte) (guilty []error, again []*write, err error) {
-	var got struct{ Items []map[string]item }
-	if err := t.server.client.call(ctx, http.MethodPost, "/_bulk", bytes.Clone(body), &got); err != nil {
-		return nil, nil, err
-	}
-	if len(got.Items) != len(writes) {
-		return nil, nil, fmt.Errorf("the response has %d results for %d documents", len(got.Items), len(writes))
-	}
-	for i, result := range got.Items {
-		w := writes[i]
-		for _, r := range result { // one, by the name of its action
-			if r.Error == nil || r.Status == http.StatusConflict {
-				w.takenBy = r.Index // done, or a newer state of the document is there
-				continue
-			}
-			switch why := errorOf(w, r.Status, r.Error); {
-			case connectors.IsRetriable(why):
-				again, err = append(again, w), why
-			case connectors.Blamed(why) != nil:
-				guilty = append(guilty, why)
-			default:
-				return nil, nil, t.blocks(w, why)
-			}
-		}
-	}
-	return guilty, again, err
 }
 
 // Close implements connectors.SinkTask.

@@ -25,40 +25,49 @@ type partition struct {
 	void uint64
 }
 
+// versionBases knows the base of each partition.
+type versionBases struct {
+	tc     connectors.TaskContext
+	server *server
+	// index is the index of versions.
+	index string
+	known map[connectors.TopicPartition]int64
+}
+
 // baseOf returns the base of a record's partition, and notes it if it is new.
-func (t *task) baseOf(ctx context.Context, tp connectors.TopicPartition, offset int64) (int64, error) {
-	if base, ok := t.bases[tp]; ok {
+func (b *versionBases) baseOf(ctx context.Context, tp connectors.TopicPartition, offset int64) (int64, error) {
+	if base, ok := b.known[tp]; ok {
 		return base, nil
 	}
 	p := partition{tp: tp}
-	if t.tc.VoidBelow != nil {
-		p.void = t.tc.VoidBelow(tp)
+	if b.tc.VoidBelow != nil {
+		p.void = b.tc.VoidBelow(tp)
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%d\x00%d", t.tc.Connector, tp.Topic, tp.Partition, p.void))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%d\x00%d", b.tc.Connector, tp.Topic, tp.Partition, p.void))
 	id := hex.EncodeToString(sum[:16])
 	note := map[string]any{
-		"connector": t.tc.Connector, "topic": tp.Topic, "partition": tp.Partition, "void": p.void,
+		"connector": b.tc.Connector, "topic": tp.Topic, "partition": tp.Partition, "void": p.void,
 		"base": max(time.Now().UnixMicro()-offset, 1),
 	}
 	body, err := json.Marshal(note)
 	if err != nil {
 		return 0, err
 	}
-	index := t.v.String(keyVersions)
 	// Only the first to create the document sets the base.
-	err = t.server.client.call(ctx, http.MethodPut, "/"+index+"/_create/"+id, body, &struct{}{})
+	err = b.server.client.call(ctx, http.MethodPut, "/"+b.index+"/_create/"+id, body, &struct{}{})
 	if se, ok := errors.AsType[*statusError](err); err != nil && (!ok || se.status != http.StatusConflict) {
-		return 0, fmt.Errorf("cannot write to index %s: %w", index, err)
+		return 0, fmt.Errorf("cannot write to index %s: %w", b.index, err)
 	}
 	var got struct {
 		Source struct{ Base int64 } `json:"_source"`
 	}
-	if err := t.server.client.call(ctx, http.MethodGet, "/"+index+"/_doc/"+id, nil, &got); err != nil {
-		return 0, fmt.Errorf("cannot read index %s: %w", index, err)
+	if err := b.server.client.call(ctx, http.MethodGet, "/"+b.index+"/_doc/"+id, nil, &got); err != nil {
+		return 0, fmt.Errorf("cannot read index %s: %w", b.index, err)
 	}
 	if got.Source.Base == 0 {
-		return 0, fmt.Errorf("index %s has an invalid document, which lacks the partition's first version: %s", index, id)
+		return 0, fmt.Errorf("index %s has an invalid document, which lacks the partition's first version: %s",
+			b.index, id)
 	}
-	t.bases[tp] = got.Source.Base
+	b.known[tp] = got.Source.Base
 	return got.Source.Base, nil
 }
