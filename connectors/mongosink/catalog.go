@@ -105,20 +105,30 @@ type collectionInfo struct {
 	uuid           []byte
 }
 
+// layoutCatalog reads and stores the layouts of a database's collections.
+type layoutCatalog struct {
+	tc connectors.TaskContext
+	db *mongo.Database
+	// layouts has the layouts of the collections that have got rows since they last changed.
+	layouts map[string]*layout
+	// ahead has the layouts that ExpectTables has read. Each serves one readLayout of the same Put.
+	ahead map[string]storedLayout
+}
+
 // describe returns a lasting error for a name that cannot hold a mirror.
-func (m *mirror) describe(ctx context.Context, name string) (collectionInfo, error) {
+func (c *layoutCatalog) describe(ctx context.Context, name string) (collectionInfo, error) {
 	unsuitable := func(why string) error {
 		err := tables.Errorf(name, "cannot use collection %q: %s; add a route that gives the table another name", name, why)
 		return connectors.WithCode(err, connectors.CodeTableUnsuitable, "")
 	}
 	const namespaceMax = 255
 	switch {
-	case name == "" || len(m.db.Name())+1+len(name) > namespaceMax:
+	case name == "" || len(c.db.Name())+1+len(name) > namespaceMax:
 		return collectionInfo{}, unsuitable(fmt.Sprintf("its full name must have at most %d bytes", namespaceMax))
 	case strings.ContainsAny(name, "$\x00") || strings.HasPrefix(name, "system.") || name == catalogName:
 		return collectionInfo{}, unsuitable("its name is reserved, or contains $")
 	}
-	list, err := m.db.ListCollectionSpecifications(ctx, bson.D{{Key: "name", Value: name}})
+	list, err := c.db.ListCollectionSpecifications(ctx, bson.D{{Key: "name", Value: name}})
 	switch {
 	case err != nil || len(list) == 0:
 		return collectionInfo{}, explain(err)
@@ -137,49 +147,49 @@ func infoOf(c mongo.CollectionSpecification) collectionInfo {
 }
 
 // readLayout returns the layout of a collection, or nil if it has none or does not exist.
-func (m *mirror) readLayout(ctx context.Context, name string) (*layout, collectionInfo, error) {
-	delete(m.layouts, name) // the caller may change the collection
-	if known, ok := m.ahead[name]; ok {
-		delete(m.ahead, name)
+func (c *layoutCatalog) readLayout(ctx context.Context, name string) (*layout, collectionInfo, error) {
+	delete(c.layouts, name) // the caller may change the collection
+	if known, ok := c.ahead[name]; ok {
+		delete(c.ahead, name)
 		return known.layout, known.info, nil
 	}
-	info, err := m.describe(ctx, name)
+	info, err := c.describe(ctx, name)
 	if err != nil || !info.exists {
 		return nil, info, err
 	}
 	l := &layout{}
-	err = m.db.Collection(catalogName).FindOne(ctx, bson.D{{Key: "_id", Value: name}}).Decode(l)
+	err = c.db.Collection(catalogName).FindOne(ctx, bson.D{{Key: "_id", Value: name}}).Decode(l)
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return nil, info, nil
 	}
 	return l, info, explain(err)
 }
 
-func (m *mirror) saveLayout(ctx context.Context, l *layout) error {
-	if err := m.tc.RequireSingleTask(ctx); err != nil {
+func (c *layoutCatalog) saveLayout(ctx context.Context, l *layout) error {
+	if err := c.tc.RequireSingleTask(ctx); err != nil {
 		return err
 	}
 	filter, upsert := bson.D{{Key: "_id", Value: l.Name}}, options.Replace().SetUpsert(true)
-	_, err := m.db.Collection(catalogName).ReplaceOne(ctx, filter, l, upsert)
+	_, err := c.db.Collection(catalogName).ReplaceOne(ctx, filter, l, upsert)
 	return explain(err)
 }
 
 // claim stores a layout with the present UUID of its collection.
-func (m *mirror) claim(ctx context.Context, l *layout) error {
-	info, err := m.describe(ctx, l.Name)
+func (c *layoutCatalog) claim(ctx context.Context, l *layout) error {
+	info, err := c.describe(ctx, l.Name)
 	if err != nil {
 		return err
 	}
 	l.UUID = info.uuid
-	if l.Catalog, err = m.catalogUUID(ctx); err != nil {
+	if l.Catalog, err = c.catalogUUID(ctx); err != nil {
 		return err
 	}
-	return m.saveLayout(ctx, l)
+	return c.saveLayout(ctx, l)
 }
 
 // catalogUUID returns nil if the database has no layouts yet.
-func (m *mirror) catalogUUID(ctx context.Context) ([]byte, error) {
-	list, err := m.db.ListCollectionSpecifications(ctx, bson.D{{Key: "name", Value: catalogName}})
+func (c *layoutCatalog) catalogUUID(ctx context.Context) ([]byte, error) {
+	list, err := c.db.ListCollectionSpecifications(ctx, bson.D{{Key: "name", Value: catalogName}})
 	if err != nil || len(list) == 0 || list[0].UUID == nil {
 		return nil, explain(err)
 	}
@@ -187,17 +197,17 @@ func (m *mirror) catalogUUID(ctx context.Context) ([]byte, error) {
 }
 
 // editLayout changes a collection's layout, if it has one.
-func (m *mirror) editLayout(ctx context.Context, name string, edit func(*layout)) error {
-	l, _, err := m.readLayout(ctx, name)
+func (c *layoutCatalog) editLayout(ctx context.Context, name string, edit func(*layout)) error {
+	l, _, err := c.readLayout(ctx, name)
 	if l == nil || err != nil {
 		return err
 	}
 	edit(l)
-	return m.saveLayout(ctx, l)
+	return c.saveLayout(ctx, l)
 }
 
-func (m *mirror) forgetLayout(ctx context.Context, name string) error {
-	delete(m.layouts, name)
-	_, err := m.db.Collection(catalogName).DeleteOne(ctx, bson.D{{Key: "_id", Value: name}})
+func (c *layoutCatalog) forgetLayout(ctx context.Context, name string) error {
+	delete(c.layouts, name)
+	_, err := c.db.Collection(catalogName).DeleteOne(ctx, bson.D{{Key: "_id", Value: name}})
 	return explain(err)
 }

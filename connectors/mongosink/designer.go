@@ -87,7 +87,7 @@ func (m *mirror) Describe(ctx context.Context, s *follow.State, described follow
 			return m.names.Name(&record.Table{Database: database, Name: name}, topic)
 		})
 	}
-	return m.editLayout(ctx, s.Target, func(l *layout) {
+	return m.catalog.editLayout(ctx, s.Target, func(l *layout) {
 		former, _ := mongodesign.Decode(l.Design) // the new design replaces a damaged one
 		if keepsLonger(former, design) {
 			s.Differ("its former TTL may have removed documents that the source now keeps")
@@ -172,7 +172,7 @@ func (d *designer) relax(ctx context.Context, name string) (relaxed bool, err er
 	if !d.enabled || d.m.bypass {
 		return false, nil
 	}
-	err = d.m.editLayout(ctx, name, func(l *layout) { relaxed, l.Lenient = !l.Lenient, true })
+	err = d.m.catalog.editLayout(ctx, name, func(l *layout) { relaxed, l.Lenient = !l.Lenient, true })
 	if err != nil || !relaxed {
 		return false, err
 	}
@@ -199,12 +199,12 @@ func (d *designer) removeStamps(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	return d.m.editLayout(ctx, name, func(l *layout) { l.Lenient = false }) // the stamp may have been the cause
+	return d.m.catalog.editLayout(ctx, name, func(l *layout) { l.Lenient = false }) // the stamp may have been the cause
 }
 
 // dropViews drops the views that the sink has created on a collection.
 func (d *designer) dropViews(ctx context.Context, name string) error {
-	l, _, err := d.m.readLayout(ctx, name)
+	l, _, err := d.m.catalog.readLayout(ctx, name)
 	if l == nil || err != nil {
 		return err
 	}

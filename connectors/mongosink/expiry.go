@@ -47,7 +47,7 @@ func (*task) ReadExpiry(
 	test := &ttlTest{config: config}
 	var indexes []ttlIndex
 	err := withMirror(ctx, config, func(m *mirror) (err error) {
-		test.layout, _, err = m.readLayout(ctx, of.Table)
+		test.layout, _, err = m.catalog.readLayout(ctx, of.Table)
 		if err != nil || test.layout == nil {
 			return err
 		}

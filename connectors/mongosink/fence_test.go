@@ -138,6 +138,7 @@ func TestCappedCollectionKeepsTheSingleTask(t *testing.T) {
 	db := srv.Database(t)
 	k := open(t, srv, db.Name())
 	m := &mirror{task: *k, db: k.client.Database(db.Name())}
+	m.catalog = &layoutCatalog{tc: k.tc, db: m.db}
 	m.designer.enabled = true
 	m.waiting = waiting{m: m, enabled: true, queues: map[string]*queue{}, active: map[string]*queue{}}
 	m.waiting.queues["log"] = m.waiting.newQueue("log", collectionInfo{exists: true, capped: true})

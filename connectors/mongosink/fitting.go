@@ -37,7 +37,7 @@ type fitting struct {
 
 func (f *fitting) run(ctx context.Context, name string) {
 	defer f.m.keepAlive()()
-	l, _, err := f.m.readLayout(ctx, name)
+	l, _, err := f.m.catalog.readLayout(ctx, name)
 	if err == nil && (l == nil || l.Design == "") {
 		return
 	}
@@ -89,7 +89,7 @@ func (f *fitting) saveMade(ctx context.Context) error {
 		return nil
 	}
 	f.layout.Made = made
-	return f.m.saveLayout(ctx, f.layout)
+	return f.m.catalog.saveLayout(ctx, f.layout)
 }
 
 // objectChanges lead from the present indexes or views to the wanted ones.
@@ -243,7 +243,7 @@ func (f *fitting) fitOptions(ctx context.Context) error {
 		l.Lenient = true
 	}
 	f.noteDifference("has documents that the source's validator refuses, so its own validator only warns", grantFix)
-	if err := f.m.saveLayout(ctx, l); err != nil {
+	if err := f.m.catalog.saveLayout(ctx, l); err != nil {
 		return err
 	}
 	return f.setOptions(ctx, mongodesign.With(wanted, "validationAction", "warn"))
@@ -298,7 +298,7 @@ func (f *fitting) recreate(ctx context.Context, next mongodesign.Spec) error {
 	if err := f.m.rename(ctx, scratch.Name(), name, true); err != nil {
 		return err
 	}
-	return f.m.claim(ctx, f.layout)
+	return f.m.catalog.claim(ctx, f.layout)
 }
 
 func (f *fitting) fill(ctx context.Context, scratch string, next mongodesign.Spec) error {

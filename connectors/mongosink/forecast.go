@@ -34,7 +34,7 @@ func (m *mirror) TableOf(r *record.Record) string {
 // the collections without waiting documents.
 func (m *mirror) ExpectTables(ctx context.Context, names []string) error {
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-		return m.layouts[name] != nil && (!m.waiting.enabled || m.waiting.queues[name] != nil)
+		return m.catalog.layouts[name] != nil && (!m.waiting.enabled || m.waiting.queues[name] != nil)
 	})
 	if len(names) == 0 {
 		return nil
@@ -60,13 +60,13 @@ func (m *mirror) ExpectTables(ctx context.Context, names []string) error {
 		return explain(err)
 	}
 	defer found.Close(ctx)
-	m.ahead = map[string]storedLayout{}
+	m.catalog.ahead = map[string]storedLayout{}
 	for found.Next(ctx) {
 		l := &layout{}
 		if found.Decode(l) != nil || !infos[l.Name].exists {
 			continue // readLayout reports it for its table
 		}
-		m.ahead[l.Name] = storedLayout{l, infos[l.Name]}
+		m.catalog.ahead[l.Name] = storedLayout{l, infos[l.Name]}
 		if m.waiting.enabled && m.waiting.queues[l.Name] == nil && !infos[sideOf(l.Name)].exists {
 			m.waiting.queues[l.Name] = m.waiting.newQueue(l.Name, infos[l.Name])
 		}

@@ -31,6 +31,12 @@ func (m *mirror) ConfirmTarget(ctx context.Context, now bool) error {
 	return m.designer.check(ctx, now)
 }
 
+// markStore reads and writes the marks of a connector's tasks and collections.
+type markStore struct {
+	db        *mongo.Database
+	connector string
+}
+
 // marker stores one task's mark, which reveals a restore of the target, in the catalog collection.
 // Its _id is a document, so it cannot collide with a layout, whose _id is a collection's name.
 type marker struct {
@@ -39,20 +45,20 @@ type marker struct {
 }
 
 // MarkerOf implements follow.TaskMarker.
-func (m *mirror) MarkerOf(task int) follow.Marker {
-	id := bson.D{{Key: "connector", Value: m.connector}}
+func (s markStore) MarkerOf(task int) follow.Marker {
+	id := bson.D{{Key: "connector", Value: s.connector}}
 	if task > 0 {
 		id = append(id, bson.E{Key: "task", Value: task})
 	}
-	return marker{m.db.Collection(catalogName), bson.D{{Key: "_id", Value: id}}}
+	return marker{s.db.Collection(catalogName), bson.D{{Key: "_id", Value: id}}}
 }
 
 // ReadMark implements follow.Marker.
-func (m *mirror) ReadMark(ctx context.Context) (int64, error) { return m.MarkerOf(0).ReadMark(ctx) }
+func (s markStore) ReadMark(ctx context.Context) (int64, error) { return s.MarkerOf(0).ReadMark(ctx) }
 
 // WriteMark implements follow.Marker.
-func (m *mirror) WriteMark(ctx context.Context, mark int64) error {
-	return m.MarkerOf(0).WriteMark(ctx, mark)
+func (s markStore) WriteMark(ctx context.Context, mark int64) error {
+	return s.MarkerOf(0).WriteMark(ctx, mark)
 }
 
 // ReadMark implements follow.Marker.
@@ -74,8 +80,8 @@ func (m marker) WriteMark(ctx context.Context, mark int64) error {
 }
 
 // ReadTableMarks implements follow.TableMarker. A collection has the mark 1 while it exists.
-func (m *mirror) ReadTableMarks(ctx context.Context, _ []string) (map[string]int64, error) {
-	names, err := m.db.ListCollectionNames(ctx, bson.D{})
+func (s markStore) ReadTableMarks(ctx context.Context, _ []string) (map[string]int64, error) {
+	names, err := s.db.ListCollectionNames(ctx, bson.D{})
 	marks := make(map[string]int64, len(names))
 	for _, name := range names {
 		marks[name] = 1

@@ -22,17 +22,16 @@ import (
 // shares the batches and their writes with task.
 type mirror struct {
 	task
+	ownerLedger
+	markStore
+
 	db       *mongo.Database
 	follower *follow.Follower
 	keys     tables.Keys
 	owners   *tables.Owners
-	// layouts has the layouts of the collections that have got rows since they last changed.
-	layouts map[string]*layout
-	// ahead has the layouts that ExpectTables has read. Each serves one readLayout of the same Put.
-	ahead map[string]storedLayout
+	catalog  *layoutCatalog
 	// definition is that of the event that is being applied, or nil.
 	definition *connectors.TableDefinition
-	connector  string
 	waiting    waiting
 	designer   designer
 }
@@ -43,6 +42,8 @@ var _ interface {
 	follow.Target
 	follow.Mover
 	follow.Describer
+	follow.ListingLedger
+	follow.ForgettingLedger
 } = (*mirror)(nil)
 
 // Open implements connectors.SinkTask.
@@ -51,8 +52,11 @@ func (m *mirror) Open(ctx context.Context, tc connectors.TaskContext) error {
 		return err
 	}
 	m.db = m.client.Database(m.v.String(keyDatabase), options.Database().SetReadPreference(readpref.Primary()))
-	m.layouts, m.owners = map[string]*layout{}, tables.NewOwners(tc, keyCollection, m.names.Format)
-	m.connector, m.follower = tc.Connector, follow.New(tc, m, follow.Options{Format: m.names.Format, Evolves: true})
+	m.catalog = &layoutCatalog{tc: tc, db: m.db, layouts: map[string]*layout{}}
+	m.ownerLedger = ownerLedger{db: m.db, catalog: m.catalog}
+	m.markStore = markStore{db: m.db, connector: tc.Connector}
+	m.owners = tables.NewOwners(tc, keyCollection, m.names.Format)
+	m.follower = follow.New(tc, m, follow.Options{Format: m.names.Format, Evolves: true})
 	inPipeline := follow.ClaimantOf(tc.Config).Pipeline != ""
 	m.waiting = waiting{m: m, enabled: inPipeline, queues: map[string]*queue{}, active: map[string]*queue{}}
 	m.designer = designer{m: m, unfinished: map[string]attempt{}}
@@ -98,7 +102,7 @@ func (m *mirror) FollowTable(
 
 // Put implements connectors.SinkTask.
 func (m *mirror) Put(ctx context.Context, records []record.Record) error {
-	defer func() { m.ahead = nil }()
+	defer func() { m.catalog.ahead = nil }()
 	records, err := m.follower.Admit(ctx, records)
 	if err != nil {
 		return err
@@ -141,7 +145,7 @@ func (m *mirror) takeRow(ctx context.Context, r *record.Record, index int) error
 
 // layoutFor returns the layout of a row's collection. It creates a collection that no event has.
 func (m *mirror) layoutFor(ctx context.Context, name string, c *record.ChangeEvent) (*layout, error) {
-	l := m.layouts[name]
+	l := m.catalog.layouts[name]
 	if l != nil && l.fitted == c.Table {
 		return l, nil
 	}
@@ -159,7 +163,7 @@ func (m *mirror) layoutFor(ctx context.Context, name string, c *record.ChangeEve
 			return nil, tables.OfTable(name, err)
 		}
 	}
-	l.fitted, m.layouts[name] = c.Table, l
+	l.fitted, m.catalog.layouts[name] = c.Table, l
 	return l, nil
 }
 

@@ -56,7 +56,7 @@ func (l *layout) nameOf(stored bson.Raw) (string, error) {
 
 // HasKeys implements follow.Archive.
 func (m *mirror) HasKeys(ctx context.Context, copyName string, keys follow.Keys, table string) ([]bool, error) {
-	l, _, err := m.readLayout(ctx, copyName)
+	l, _, err := m.catalog.readLayout(ctx, copyName)
 	if l == nil || err != nil {
 		return make([]bool, len(keys.Rows)), err
 	}
@@ -102,7 +102,7 @@ func (m *mirror) findNames(ctx context.Context, l *layout, collection string, fi
 
 // SaveKeys implements follow.Archive.
 func (m *mirror) SaveKeys(ctx context.Context, from string, keys follow.Keys, to follow.Destination) error {
-	l, _, err := m.readLayout(ctx, from)
+	l, _, err := m.catalog.readLayout(ctx, from)
 	if l == nil || err != nil { // HasKeys has found nothing either
 		return err
 	}
@@ -121,7 +121,7 @@ func (m *mirror) SaveAll(ctx context.Context, from string, rows follow.Stale, to
 }
 
 func (m *mirror) saveMatching(ctx context.Context, from string, filter bson.D, to follow.Destination) error {
-	l, _, err := m.readLayout(ctx, from)
+	l, _, err := m.catalog.readLayout(ctx, from)
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (m *mirror) saveMatching(ctx context.Context, from string, filter bson.D, t
 		return err
 	}
 	l.Name, l.Designed, l.Design, l.Made = to.Table, false, "", ""
-	return m.claim(ctx, l)
+	return m.catalog.claim(ctx, l)
 }
 
 func mergeInto(collection, whenMatched string) bson.D {

@@ -25,7 +25,7 @@ type conversion struct {
 
 // Convert implements follow.Target.
 func (m *mirror) Convert(ctx context.Context, name string, change follow.Conversion) (lost bool, err error) {
-	l, _, err := m.readLayout(ctx, name)
+	l, _, err := m.catalog.readLayout(ctx, name)
 	if l == nil || err != nil { // the reload replaces documents that have no layout
 		return false, err
 	}
@@ -50,7 +50,7 @@ func (m *mirror) Convert(ctx context.Context, name string, change follow.Convers
 	}
 	// A value that an interrupted attempt has converted may change again.
 	c.lost, l.Converting = l.Converting && hasRows || waits, true
-	if err := m.saveLayout(ctx, l); err != nil {
+	if err := m.catalog.saveLayout(ctx, l); err != nil {
 		return false, err
 	}
 	if rekey {
@@ -72,7 +72,7 @@ func (m *mirror) Convert(ctx context.Context, name string, change follow.Convers
 		l.Columns[l.find(to.Name)].Kind = kindOf(to)
 	}
 	l.Converting = false
-	return c.lost, m.claim(ctx, l)
+	return c.lost, m.catalog.claim(ctx, l)
 }
 
 // rebuild gives the documents their new _id in another collection, because a new _id can be the old

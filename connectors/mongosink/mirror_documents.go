@@ -144,7 +144,7 @@ func (m *mirror) allowIDTexts(ctx context.Context, l *layout) error {
 	if err := m.indexIDTexts(ctx, l); err != nil {
 		return err
 	}
-	return m.editLayout(ctx, l.Name, func(stored *layout) { stored.CommonIDs = false })
+	return m.catalog.editLayout(ctx, l.Name, func(stored *layout) { stored.CommonIDs = false })
 }
 
 // withoutDocument returns the columns that the source and the sink have added, such as the shard.

@@ -74,7 +74,7 @@ func (*task) NameCopies(
 func (m *mirror) extended() bool { return m.v.String(keyJSONMode) == "extended" }
 
 func (m *mirror) planCollection(ctx context.Context, p *connectors.TargetPlan, src *record.Table) error {
-	info, err := m.describe(ctx, p.Name)
+	info, err := m.catalog.describe(ctx, p.Name)
 	if p.Exists = info.exists; p.Exists {
 		p.Foreign, err = m.IsForeign(ctx, p.Name)
 	}
@@ -115,7 +115,7 @@ func (*task) ScanKeys(ctx context.Context, config map[string]string, name string
 	columns func([]connectors.ScannedColumn) error, row func(values [][]byte) error,
 ) error {
 	return withMirror(ctx, config, func(m *mirror) error {
-		l, _, err := m.readLayout(ctx, name)
+		l, _, err := m.catalog.readLayout(ctx, name)
 		if err != nil {
 			return err
 		}

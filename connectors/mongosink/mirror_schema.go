@@ -44,7 +44,7 @@ func (m *mirror) hasRows(ctx context.Context, name string) (bool, error) {
 // Inspect implements follow.Target. It does not report Designed, because Convert must note a new
 // key in any layout.
 func (m *mirror) Inspect(ctx context.Context, name string) (found follow.Copy, err error) {
-	l, info, err := m.readLayout(ctx, name)
+	l, info, err := m.catalog.readLayout(ctx, name)
 	if found.Exists = info.exists; err != nil || !info.exists {
 		return found, err
 	}
@@ -59,12 +59,12 @@ func (m *mirror) Inspect(ctx context.Context, name string) (found follow.Copy, e
 
 // IsForeign implements follow.Target.
 func (m *mirror) IsForeign(ctx context.Context, name string) (bool, error) {
-	l, info, err := m.readLayout(ctx, name)
+	l, info, err := m.catalog.readLayout(ctx, name)
 	if err != nil || !info.exists || l != nil && bytes.Equal(l.UUID, info.uuid) {
 		return false, err
 	}
 	if l != nil && l.Catalog != nil { // mongorestore gives new UUIDs to the collection and to its layout's
-		if now, err := m.catalogUUID(ctx); err != nil || !bytes.Equal(now, l.Catalog) {
+		if now, err := m.catalog.catalogUUID(ctx); err != nil || !bytes.Equal(now, l.Catalog) {
 			return false, err
 		}
 	}
@@ -79,7 +79,7 @@ func (m *mirror) Ensure(ctx context.Context, name string, c *record.ChangeEvent)
 
 // ensure returns a layout that has a table's key and columns.
 func (m *mirror) ensure(ctx context.Context, name string, t *record.Table) (*layout, error) {
-	l, info, err := m.readLayout(ctx, name)
+	l, info, err := m.catalog.readLayout(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ func (m *mirror) ensure(ctx context.Context, name string, t *record.Table) (*lay
 			return nil, err
 		}
 	}
-	return l, m.claim(ctx, l)
+	return l, m.catalog.claim(ctx, l)
 }
 
 func (m *mirror) indexIDTexts(ctx context.Context, l *layout) error {
@@ -135,7 +135,7 @@ func (m *mirror) create(ctx context.Context, l *layout) error {
 	if err := m.follower.CheckAddition(l.Name, ""); err != nil {
 		return err
 	}
-	if err := m.saveLayout(ctx, l); err != nil {
+	if err := m.catalog.saveLayout(ctx, l); err != nil {
 		return err
 	}
 	if err := m.waiting.discard(ctx, l.Name); err != nil {
@@ -150,8 +150,8 @@ func (m *mirror) create(ctx context.Context, l *layout) error {
 
 // RenameTable implements follow.Target.
 func (m *mirror) RenameTable(ctx context.Context, from, to string) error {
-	l, _, err := m.readLayout(ctx, from)
-	_, other, otherErr := m.readLayout(ctx, to)
+	l, _, err := m.catalog.readLayout(ctx, from)
+	_, other, otherErr := m.catalog.readLayout(ctx, to)
 	switch {
 	case err != nil || otherErr != nil:
 		return errors.Join(err, otherErr)
@@ -159,7 +159,7 @@ func (m *mirror) RenameTable(ctx context.Context, from, to string) error {
 		return fmt.Errorf("both collections exist: drop %s, or drop %s and reload the table", to, from)
 	case l != nil:
 		l.Name = to
-		if err := m.saveLayout(ctx, l); err != nil {
+		if err := m.catalog.saveLayout(ctx, l); err != nil {
 			return err
 		}
 	}
@@ -169,7 +169,7 @@ func (m *mirror) RenameTable(ctx context.Context, from, to string) error {
 	if err := m.rename(ctx, from, to, false); err != nil {
 		return err
 	}
-	return errors.Join(m.waiting.discard(ctx, from), m.forgetLayout(ctx, from))
+	return errors.Join(m.waiting.discard(ctx, from), m.catalog.forgetLayout(ctx, from))
 }
 
 func (m *mirror) rename(ctx context.Context, from, to string, replace bool) error {
@@ -191,7 +191,7 @@ func (m *mirror) DropTable(ctx context.Context, name string) error {
 	if err := m.db.Collection(name).Drop(ctx); err != nil {
 		return explain(err)
 	}
-	return m.forgetLayout(ctx, name)
+	return m.catalog.forgetLayout(ctx, name)
 }
 
 // inShard returns the filter for a shard's documents.
@@ -218,7 +218,7 @@ func (m *mirror) RenameColumn(ctx context.Context, name, from, to string) error 
 	if err := m.update(ctx, name, follow.Shard{}, operation("$rename", fieldOf(from), fieldOf(to))); err != nil {
 		return err
 	}
-	return m.editLayout(ctx, name, func(l *layout) {
+	return m.catalog.editLayout(ctx, name, func(l *layout) {
 		if at := l.find(from); at >= 0 {
 			l.Columns[at].Name = to
 		}
@@ -235,7 +235,7 @@ func (m *mirror) DropColumn(ctx context.Context, name, dropped string) error {
 	if err := m.update(ctx, name, follow.Shard{}, operation("$unset", fieldOf(dropped), "")); err != nil {
 		return err
 	}
-	return m.editLayout(ctx, name, func(l *layout) {
+	return m.catalog.editLayout(ctx, name, func(l *layout) {
 		l.Columns = slices.DeleteFunc(l.Columns, func(c storedColumn) bool { return c.Name == dropped })
 	})
 }
@@ -295,11 +295,11 @@ func (m *mirror) aggregate(ctx context.Context, from string, stages mongo.Pipeli
 
 // CopyRows implements follow.Target.
 func (m *mirror) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
-	l, _, err := m.readLayout(ctx, from)
+	l, _, err := m.catalog.readLayout(ctx, from)
 	if err != nil {
 		return err
 	}
-	delete(m.layouts, to)
+	delete(m.catalog.layouts, to)
 	if err := m.pour(ctx, from, shard, "$out", to); err != nil || l == nil {
 		return err
 	}
@@ -307,12 +307,12 @@ func (m *mirror) CopyRows(ctx context.Context, from, to string, shard follow.Sha
 		return err
 	}
 	l.Name, l.Designed, l.Design, l.Made = to, false, "", ""
-	return m.claim(ctx, l)
+	return m.catalog.claim(ctx, l)
 }
 
 // HasDependents implements follow.Mover. Views and privileges stay with a name anyway.
 func (m *mirror) HasDependents(ctx context.Context, name string) (bool, error) {
-	l, info, err := m.readLayout(ctx, name)
+	l, info, err := m.catalog.readLayout(ctx, name)
 	if err != nil || l == nil || l.Designed {
 		return info.exists, err
 	}
@@ -324,7 +324,7 @@ func (m *mirror) HasDependents(ctx context.Context, name string) (bool, error) {
 
 // MoveRows implements follow.Mover.
 func (m *mirror) MoveRows(ctx context.Context, from, to string) error {
-	l, _, err := m.readLayout(ctx, from)
+	l, _, err := m.catalog.readLayout(ctx, from)
 	if err == nil {
 		err = m.Clear(ctx, to)
 	}
@@ -337,7 +337,7 @@ func (m *mirror) MoveRows(ctx context.Context, from, to string) error {
 	if err != nil || l == nil {
 		return err
 	}
-	return m.editLayout(ctx, to, func(moved *layout) {
+	return m.catalog.editLayout(ctx, to, func(moved *layout) {
 		others := slices.DeleteFunc(moved.Columns, func(c storedColumn) bool { return l.find(c.Name) >= 0 })
 		moved.Columns, moved.Key = append(l.Columns, others...), l.Key
 	})

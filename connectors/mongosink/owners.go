@@ -24,23 +24,29 @@ type ownerID struct {
 	Collection string `bson:"owner_of"`
 }
 
+// ownerLedger stores which pipeline owns each collection.
+type ownerLedger struct {
+	db      *mongo.Database
+	catalog *layoutCatalog
+}
+
 // ReadOwners implements follow.Ledger.
-func (m *mirror) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
+func (l ownerLedger) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
 	ids := make([]ownerID, len(names))
 	for i, name := range names {
 		ids[i].Collection = name
 	}
-	return m.findOwners(ctx, operation("_id", "$in", ids))
+	return l.findOwners(ctx, operation("_id", "$in", ids))
 }
 
 // ListOwners implements follow.ListingLedger.
-func (m *mirror) ListOwners(ctx context.Context, pipeline string) (map[string]guard.Owner, error) {
-	return m.findOwners(ctx, bson.D{{Key: "owner.pipeline", Value: pipeline}})
+func (l ownerLedger) ListOwners(ctx context.Context, pipeline string) (map[string]guard.Owner, error) {
+	return l.findOwners(ctx, bson.D{{Key: "owner.pipeline", Value: pipeline}})
 }
 
-func (m *mirror) findOwners(ctx context.Context, filter bson.D) (map[string]guard.Owner, error) {
+func (l ownerLedger) findOwners(ctx context.Context, filter bson.D) (map[string]guard.Owner, error) {
 	var found []storedOwner
-	cursor, err := m.db.Collection(catalogName).Find(ctx, filter, options.Find().SetBatchSize(namesPerAnswer))
+	cursor, err := l.db.Collection(catalogName).Find(ctx, filter, options.Find().SetBatchSize(namesPerAnswer))
 	if err == nil {
 		err = cursor.All(ctx, &found)
 	}
@@ -52,26 +58,26 @@ func (m *mirror) findOwners(ctx context.Context, filter bson.D) (map[string]guar
 }
 
 // WriteOwners implements follow.Ledger.
-func (m *mirror) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {
+func (l ownerLedger) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {
 	var writes []mongo.WriteModel
 	for name, o := range owners {
 		one := storedOwner{ownerID{name}, o}
 		filter := bson.D{{Key: "_id", Value: one.ID}}
 		writes = append(writes, mongo.NewReplaceOneModel().SetFilter(filter).SetReplacement(one).SetUpsert(true))
 	}
-	_, err := m.db.Collection(catalogName).BulkWrite(ctx, writes)
+	_, err := l.db.Collection(catalogName).BulkWrite(ctx, writes)
 	return explain(err)
 }
 
 // DeleteOwner implements follow.ForgettingLedger.
-func (m *mirror) DeleteOwner(ctx context.Context, name string) error {
-	_, err := m.db.Collection(catalogName).DeleteOne(ctx, bson.D{{Key: "_id", Value: ownerID{name}}})
+func (l ownerLedger) DeleteOwner(ctx context.Context, name string) error {
+	_, err := l.db.Collection(catalogName).DeleteOne(ctx, bson.D{{Key: "_id", Value: ownerID{name}}})
 	return explain(err)
 }
 
 // HasTable implements follow.Ledger.
-func (m *mirror) HasTable(ctx context.Context, name string) (bool, error) {
-	info, err := m.describe(ctx, name)
+func (l ownerLedger) HasTable(ctx context.Context, name string) (bool, error) {
+	info, err := l.catalog.describe(ctx, name)
 	return info.exists, err
 }
 

@@ -50,7 +50,7 @@ func (w *waiting) queueOf(ctx context.Context, name string) (*queue, error) {
 		return q, nil
 	}
 	if q == nil {
-		info, err := w.m.describe(ctx, name)
+		info, err := w.m.catalog.describe(ctx, name)
 		if err != nil {
 			return nil, err
 		}
