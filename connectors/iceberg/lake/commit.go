@@ -141,9 +141,9 @@ func (t *Table) try(ctx context.Context, next map[connectors.TopicPartition]int6
 	}
 	var after func()
 	if t.opts.Deletes == Rewrite {
-		after, err = t.stageRewrite(ctx, txn, found, summary)
+		after, err = commitStager{t, txn, summary}.stageRewrite(ctx, found)
 	} else {
-		after, err = t.stageDelta(ctx, txn, found, summary)
+		after, err = commitStager{t, txn, summary}.stageDelta(ctx, found)
 	}
 	if err != nil {
 		return err
@@ -218,5 +218,5 @@ func (t *Table) done() {
 	t.forgetNews()
 	t.news, t.old, t.emptied, t.commit = nil, nil, false, ""
 	clear(t.changed)
-	t.commits++
+	t.upkeep.commits++
 }

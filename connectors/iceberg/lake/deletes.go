@@ -23,15 +23,22 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
+// commitStager puts a table's pending changes into the transaction of one attempt to commit.
+type commitStager struct {
+	*Table
+	txn *table.Transaction
+	// summary has the properties of the new snapshot.
+	summary iceberg.Properties
+}
+
 // stageDelta puts the new files and the deletes of old rows into a transaction. after is to be
 // called when it is committed. It is nil if there is nothing to commit.
-func (t *Table) stageDelta(
-	ctx context.Context, txn *table.Transaction, found []hits, summary iceberg.Properties,
-) (after func(), err error) {
+func (t commitStager) stageDelta(ctx context.Context, found []hits) (after func(), err error) {
 	hasVectors := t.tbl.Metadata().Version() >= 3
+	writer := deleteWriter{tbl: t.tbl, fs: t.fs, moved: t.opts.Moved}
 	if t.emptied {
 		if !hasVectors {
-			return t.stageRewrite(ctx, txn, found, summary)
+			return t.stageRewrite(ctx, found)
 		}
 		all, err := t.allRows(ctx)
 		if err != nil {
@@ -39,7 +46,7 @@ func (t *Table) stageDelta(
 		}
 		found = append(all, slices.DeleteFunc(found, func(h hits) bool { return h.f.upTo == 0 })...)
 	}
-	delta := txn.NewRowDelta(summary)
+	delta := t.txn.NewRowDelta(t.summary)
 	some := false
 	for _, f := range t.news {
 		delta.AddRows(f.task.File)
@@ -49,7 +56,7 @@ func (t *Table) stageDelta(
 	if len(found) > 0 {
 		some = true
 		if hasVectors {
-			if vectors, err = t.writeVectors(ctx, found); err != nil {
+			if vectors, err = writer.writeVectors(ctx, found); err != nil {
 				return nil, err
 			}
 			delta.AddDeletes(vectors...)
@@ -59,7 +66,7 @@ func (t *Table) stageDelta(
 				}
 			}
 		} else {
-			files, err := t.writePositions(ctx, found)
+			files, err := writer.writePositions(ctx, found)
 			if err != nil {
 				return nil, err
 			}
@@ -67,7 +74,7 @@ func (t *Table) stageDelta(
 		}
 	}
 	if t.old != nil && t.head != 0 {
-		files, err := txn.WriteEqualityDeletes(ctx, t.old.ids, t.old.all())
+		files, err := t.txn.WriteEqualityDeletes(ctx, t.old.ids, t.old.all())
 		if err != nil {
 			return nil, fmt.Errorf("cannot write equality deletes: %w", err)
 		}
@@ -103,7 +110,7 @@ func (t *Table) stageDelta(
 }
 
 // allRows returns all rows of the committed files.
-func (t *Table) allRows(ctx context.Context) ([]hits, error) {
+func (t commitStager) allRows(ctx context.Context) ([]hits, error) {
 	if !t.finds() && t.head != 0 {
 		if err := t.plan(ctx); err != nil {
 			return nil, err
@@ -124,9 +131,16 @@ func (t *Table) allRows(ctx context.Context) ([]hits, error) {
 	return out, nil
 }
 
+// deleteWriter writes the files that mark old rows as deleted: deletion vectors, or position deletes.
+type deleteWriter struct {
+	tbl   *table.Table
+	fs    table.FSysF
+	moved func()
+}
+
 // writeFS returns the table's store.
-func (t *Table) writeFS(ctx context.Context) (io.WriteFileIO, table.LocationProvider, error) {
-	fs, err := t.fs(ctx)
+func (dw deleteWriter) writeFS(ctx context.Context) (io.WriteFileIO, table.LocationProvider, error) {
+	fs, err := dw.fs(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -134,18 +148,18 @@ func (t *Table) writeFS(ctx context.Context) (io.WriteFileIO, table.LocationProv
 	if !ok {
 		return nil, nil, table.ErrWriteIORequired
 	}
-	place, err := t.tbl.LocationProvider()
+	place, err := dw.tbl.LocationProvider()
 	return w, place, err
 }
 
 // writeVectors writes a deletion vector for each file. Each is a file of its own: DuckDB 1.5 reads
 // wrong rows where several share one.
-func (t *Table) writeVectors(ctx context.Context, found []hits) ([]iceberg.DataFile, error) {
-	fs, place, err := t.writeFS(ctx)
+func (dw deleteWriter) writeVectors(ctx context.Context, found []hits) ([]iceberg.DataFile, error) {
+	fs, place, err := dw.writeFS(ctx)
 	if err != nil {
 		return nil, err
 	}
-	meta := t.tbl.Metadata()
+	meta := dw.tbl.Metadata()
 	out := make([]iceberg.DataFile, len(found))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(atOnce)
@@ -164,7 +178,7 @@ func (t *Table) writeVectors(ctx context.Context, found []hits) ([]iceberg.DataF
 				return fmt.Errorf("cannot write a deletion vector (a store that refuses .puffin files needs tables with format.version=2): %w", err)
 			}
 			out[i] = files[0]
-			t.opts.Moved()
+			dw.moved()
 			return nil
 		})
 	}
@@ -172,8 +186,8 @@ func (t *Table) writeVectors(ctx context.Context, found []hits) ([]iceberg.DataF
 }
 
 // writePositions writes a position delete file for each partition.
-func (t *Table) writePositions(ctx context.Context, found []hits) ([]iceberg.DataFile, error) {
-	fs, place, err := t.writeFS(ctx)
+func (dw deleteWriter) writePositions(ctx context.Context, found []hits) ([]iceberg.DataFile, error) {
+	fs, place, err := dw.writeFS(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -187,12 +201,12 @@ func (t *Table) writePositions(ctx context.Context, found []hits) ([]iceberg.Dat
 		for n < len(found) && partition(found[n]) == partition(found[0]) {
 			n++
 		}
-		df, err := t.writePositionFile(fs, place.NewDataLocation(uuid.NewString()+"-deletes.parquet"), found[:n])
+		df, err := dw.writePositionFile(fs, place.NewDataLocation(uuid.NewString()+"-deletes.parquet"), found[:n])
 		if err != nil {
 			return nil, fmt.Errorf("cannot write a position delete file: %w", err)
 		}
 		out, found = append(out, df), found[n:]
-		t.opts.Moved()
+		dw.moved()
 	}
 	return out, nil
 }
@@ -209,7 +223,9 @@ func cmpStrings(pairs ...string) int {
 	return 0
 }
 
-func (t *Table) writePositionFile(fs io.WriteFileIO, path string, found []hits) (df iceberg.DataFile, err error) {
+func (dw deleteWriter) writePositionFile(
+	fs io.WriteFileIO, path string, found []hits,
+) (df iceberg.DataFile, err error) {
 	schema, err := table.SchemaToArrowSchema(iceberg.PositionalDeleteSchema, nil, true, false)
 	if err != nil {
 		return nil, err
@@ -244,7 +260,7 @@ func (t *Table) writePositionFile(fs io.WriteFileIO, path string, found []hits) 
 		return nil, err
 	}
 	file := found[0].f.task.File
-	spec := t.tbl.Metadata().PartitionSpecByID(int(file.SpecID()))
+	spec := dw.tbl.Metadata().PartitionSpecByID(int(file.SpecID()))
 	if spec == nil {
 		return nil, fmt.Errorf("the table has no partition spec %d", file.SpecID())
 	}

@@ -89,7 +89,7 @@ func (t *Table) followSortOrder(next *iceberg.Schema) ([]table.Update, error) {
 
 // removeDeadSpecs removes the partition specs whose columns are gone, when no snapshot uses them.
 // Until then, Iceberg's Java library reads the table's rows, but not its metadata table partitions.
-func (t *Table) removeDeadSpecs(ctx context.Context) error {
+func (t *maintainer) removeDeadSpecs(ctx context.Context) error {
 	meta := t.tbl.Metadata()
 	isGone := func(f iceberg.PartitionField) bool {
 		_, found := t.Schema().FindFieldByID(f.SourceID())

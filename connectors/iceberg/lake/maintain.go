@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/apache/iceberg-go"
@@ -40,6 +42,20 @@ type Maintenance struct {
 	MaxCount int
 }
 
+// maintainer compacts a table's files, expires its snapshots, and removes its orphan files.
+type maintainer struct {
+	*Table
+	// commits counts the commits since the last check for a compaction.
+	commits int
+	// expired and swept are the last times at which it has expired snapshots and removed orphans.
+	expired, swept time.Time
+	sweeping       atomic.Bool
+	// cleaning has the goroutines that delete files. They stop when life ends.
+	cleaning sync.WaitGroup
+	life     context.Context //nolint:containedctx // ends with Close
+	end      context.CancelFunc
+}
+
 // commitsSinceCompaction counts up to lookEvery, so that restarts do not put off a compaction. It
 // returns lookEvery if the older snapshots have expired.
 func commitsSinceCompaction(meta table.Metadata) (n int) {
@@ -58,7 +74,7 @@ func commitsSinceCompaction(meta table.Metadata) (n int) {
 }
 
 // ageByCount returns the age that keeps three quarters of MaxCount snapshots, if there are more.
-func (t *Table) ageByCount(m Maintenance) (age time.Duration, tooMany bool) {
+func (t *maintainer) ageByCount(m Maintenance) (age time.Duration, tooMany bool) {
 	snapshots := t.tbl.Metadata().Snapshots()
 	if m.MaxCount == 0 || len(snapshots) <= m.MaxCount || !m.TableFirst ||
 		t.tbl.Properties()[table.MaxSnapshotAgeMsKey] != "" {
@@ -79,7 +95,7 @@ func (t *Table) Expire(ctx context.Context, m Maintenance) error {
 	if t.unsure || t.Pending() || m.MaxAge == 0 {
 		return nil
 	}
-	deleted, err := t.expire(ctx, m)
+	deleted, err := t.upkeep.expire(ctx, m)
 	for deleted != nil && err == nil {
 		select {
 		case <-deleted:
@@ -102,19 +118,19 @@ func (t *Table) Maintain(ctx context.Context, m Maintenance) error {
 	if t.unsure || t.Pending() || t.head == 0 {
 		return nil
 	}
-	if m.Compact && t.commits >= lookEvery && !m.timeIsUp() {
-		t.commits = 0
-		if err := t.compact(ctx, m.timeIsUp); err != nil {
+	if m.Compact && t.upkeep.commits >= lookEvery && !m.timeIsUp() {
+		t.upkeep.commits = 0
+		if err := t.upkeep.compact(ctx, m.timeIsUp); err != nil {
 			return fmt.Errorf("cannot compact table %s: %w", t.name, err)
 		}
 	}
-	if _, tooMany := t.ageByCount(m); m.MaxAge > 0 && (tooMany || time.Since(t.expired) >= expireEvery) {
-		t.expired = time.Now()
-		if _, err := t.expire(ctx, m); err != nil {
+	if _, tooMany := t.upkeep.ageByCount(m); m.MaxAge > 0 && (tooMany || time.Since(t.upkeep.expired) >= expireEvery) {
+		t.upkeep.expired = time.Now()
+		if _, err := t.upkeep.expire(ctx, m); err != nil {
 			return fmt.Errorf("cannot expire snapshots of table %s: %w", t.name, err)
 		}
 	}
-	t.sweep()
+	t.upkeep.sweep()
 	return nil
 }
 
@@ -159,7 +175,7 @@ func mostDeleteFiles(g compaction.Group) (n int) {
 }
 
 // compact rewrites groups of files, at least one, until timeIsUp. If some are left, it stays due.
-func (t *Table) compact(ctx context.Context, timeIsUp func() bool) error {
+func (t *maintainer) compact(ctx context.Context, timeIsUp func() bool) error {
 	tasks, err := t.wholeFiles(ctx)
 	if err != nil {
 		return err
@@ -239,7 +255,7 @@ func (t *Table) compact(ctx context.Context, timeIsUp func() bool) error {
 }
 
 // expire removes old snapshots and their partition specs. deleted is as in expireSnapshots.
-func (t *Table) expire(ctx context.Context, m Maintenance) (deleted chan struct{}, err error) {
+func (t *maintainer) expire(ctx context.Context, m Maintenance) (deleted chan struct{}, err error) {
 	if deleted, err = t.expireSnapshots(ctx, m); err == nil {
 		err = t.removeDeadSpecs(ctx)
 	}
@@ -248,7 +264,7 @@ func (t *Table) expire(ctx context.Context, m Maintenance) (deleted chan struct{
 
 // expireSnapshots removes old snapshots from the metadata, and deletes the files that only they had
 // in the background. deleted is closed after that, and is nil if nothing has expired.
-func (t *Table) expireSnapshots(ctx context.Context, m Maintenance) (deleted chan struct{}, err error) {
+func (t *maintainer) expireSnapshots(ctx context.Context, m Maintenance) (deleted chan struct{}, err error) {
 	if !t.tbl.Properties().GetBool(table.GCEnabledKey, true) {
 		return nil, nil
 	}

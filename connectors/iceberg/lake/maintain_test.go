@@ -119,18 +119,19 @@ func TestCompactionInSteps(t *testing.T) {
 				t.Fatal("a compaction began after its time")
 			}
 			for step := 1; step <= fullFiles; step++ {
-				if h.tbl.commits < lookEvery || h.deleteFiles(t) == "0" {
+				if h.tbl.upkeep.commits < lookEvery || h.deleteFiles(t) == "0" {
 					t.Fatalf("the compaction has ended after %d of %d files", step-1, fullFiles)
 				}
-				h.tbl.commits = 0
-				must(t, h.tbl.compact(t.Context(), func() bool { return true }))
+				h.tbl.upkeep.commits = 0
+				must(t, h.tbl.upkeep.compact(t.Context(), func() bool { return true }))
 				h.check(t, h.want)
 				h.put(t, int64(1000+step), "new")
 				h.commit(t)
 			}
 			// The commits between the steps have written an equality delete file each.
-			if n := h.deleteFiles(t); n != "0" && way.deletes != Equality || h.tbl.commits >= lookEvery {
-				t.Errorf("after the last step: %s delete files, %d commits towards the next compaction", n, h.tbl.commits)
+			if n := h.deleteFiles(t); n != "0" && way.deletes != Equality || h.tbl.upkeep.commits >= lookEvery {
+				t.Errorf("after the last step: %s delete files, %d commits towards the next compaction",
+					n, h.tbl.upkeep.commits)
 			}
 			h.check(t, h.want)
 		})
@@ -241,7 +242,7 @@ func TestBoundedAcrossRestarts(t *testing.T) {
 		must(t, h.tbl.Maintain(t.Context(), Maintenance{
 			Compact: true, MaxAge: time.Hour, TableFirst: true, MaxCount: snapshotsMax,
 		}))
-		h.tbl.cleaning.Wait()
+		h.tbl.upkeep.cleaning.Wait()
 	}
 	files, err := h.tbl.wholeFiles(t.Context())
 	must(t, err)

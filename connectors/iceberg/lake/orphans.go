@@ -22,7 +22,7 @@ var written = regexp.MustCompile(
 )
 
 // sweep removes orphans in the background, three times in Options.OrphanAge.
-func (t *Table) sweep() {
+func (t *maintainer) sweep() {
 	age := t.opts.OrphanAge
 	if age == 0 || time.Since(t.swept) < age/3 || !t.sweeping.CompareAndSwap(false, true) {
 		return
@@ -53,7 +53,7 @@ func (t *Table) checkAge() error {
 // removeOrphans deletes the files that were written before cutoff and that no snapshot of any branch
 // uses. It deletes nothing unless it could read all manifests. The library's DeleteOrphanFiles would
 // also delete other tables and other people's files in the folder.
-func (t *Table) removeOrphans(ctx context.Context, known *table.Table, cutoff time.Time) (removed int, err error) {
+func (t *maintainer) removeOrphans(ctx context.Context, known *table.Table, cutoff time.Time) (removed int, err error) {
 	if !known.Properties().GetBool(table.GCEnabledKey, true) {
 		return 0, nil
 	}

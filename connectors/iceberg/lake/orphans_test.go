@@ -42,9 +42,9 @@ func writeUncommitted(t *testing.T, tbl *Table, id int64) {
 
 func sweepNow(t *testing.T, tbl *Table, age time.Duration) {
 	t.Helper()
-	tbl.opts.OrphanAge, tbl.swept = age, time.Time{}
+	tbl.opts.OrphanAge, tbl.upkeep.swept = age, time.Time{}
 	must(t, tbl.Maintain(t.Context(), Maintenance{}))
-	tbl.cleaning.Wait()
+	tbl.upkeep.cleaning.Wait()
 }
 
 // Only the old files of a killed task go. Older snapshots, a commit in progress and other people's files stay.
@@ -65,8 +65,8 @@ func TestOrphans(t *testing.T) {
 
 	killed := s.open(t, 1, Positions)
 	must(t, killed.Upsert(t.Context(), row(2, "x", "lost")))
-	s.SetFault(func(string) icetest.Fault { killed.end(); return icetest.Busy })
-	if err := killed.Commit(killed.life, at(4)); err == nil {
+	s.SetFault(func(string) icetest.Fault { killed.upkeep.end(); return icetest.Busy })
+	if err := killed.Commit(killed.upkeep.life, at(4)); err == nil {
 		t.Fatal("the commit has succeeded")
 	}
 	s.SetFault(nil)
@@ -126,7 +126,7 @@ func TestOrphansInDoubt(t *testing.T) {
 			writeUncommitted(t, tbl, 2)
 			arrange(t, s)
 			want := age(t, s.folder(t))
-			_, err := tbl.removeOrphans(t.Context(), s.load(t), time.Now().Add(-orphanAge))
+			_, err := tbl.upkeep.removeOrphans(t.Context(), s.load(t), time.Now().Add(-orphanAge))
 			if got := age(t, s.folder(t)); !slices.Equal(got, want) {
 				t.Errorf("%d of %d files are left: %v", len(got), len(want), err)
 			}

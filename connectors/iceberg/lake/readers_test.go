@@ -68,9 +68,9 @@ func TestReaders(t *testing.T) {
 				interval()
 			}
 			look("changed")
-			tbl.commits = lookEvery
+			tbl.upkeep.commits = lookEvery
 			must(t, tbl.Maintain(t.Context(), Maintenance{Compact: true, MaxAge: 1}))
-			tbl.cleaning.Wait()
+			tbl.upkeep.cleaning.Wait()
 			look("compacted")
 			interval()
 			look("changed again")

@@ -16,9 +16,7 @@ import (
 
 // stageRewrite replaces the files that have old rows by files without them. After Truncate it
 // replaces all files.
-func (t *Table) stageRewrite(
-	ctx context.Context, txn *table.Transaction, found []hits, summary iceberg.Properties,
-) (after func(), err error) {
+func (t commitStager) stageRewrite(ctx context.Context, found []hits) (after func(), err error) {
 	var gone, deletes, added []iceberg.DataFile
 	news := map[*dataFile]bool{}
 	for _, f := range t.news {
@@ -62,13 +60,13 @@ func (t *Table) stageRewrite(
 	}
 	switch {
 	case len(gone) == 0:
-		err = txn.NewRowDelta(summary).AddRows(added...).Commit(ctx)
+		err = t.txn.NewRowDelta(t.summary).AddRows(added...).Commit(ctx)
 	case t.tbl.Metadata().Version() >= 3: // the library wants row ids for the other way
 		result := table.CompactionGroupResult{OldDataFiles: gone, NewDataFiles: added, SafeDeletionVectors: deletes}
-		err = txn.NewRewrite(summary).ApplyResult(result).Commit(ctx)
+		err = t.txn.NewRewrite(t.summary).ApplyResult(result).Commit(ctx)
 	default:
 		if deletes, err = t.deadPositions(ctx, gone); err == nil {
-			err = txn.ReplaceFiles(ctx, gone, added, deletes, summary, table.WithoutAutoNameMapping())
+			err = t.txn.ReplaceFiles(ctx, gone, added, deletes, t.summary, table.WithoutAutoNameMapping())
 		}
 	}
 	if err != nil {
@@ -93,7 +91,7 @@ func (t *Table) stageRewrite(
 
 // deadPositions returns the position delete files that leave an emptied table with its data files.
 // No later compaction would find them.
-func (t *Table) deadPositions(ctx context.Context, gone []iceberg.DataFile) ([]iceberg.DataFile, error) {
+func (t commitStager) deadPositions(ctx context.Context, gone []iceberg.DataFile) ([]iceberg.DataFile, error) {
 	store, err := t.fs(ctx)
 	if err != nil || !t.emptied {
 		return nil, err
@@ -106,7 +104,7 @@ func (t *Table) deadPositions(ctx context.Context, gone []iceberg.DataFile) ([]i
 }
 
 // withoutOld writes the rows of a file that have not changed since.
-func (t *Table) withoutOld(ctx context.Context, f *dataFile) (out []iceberg.DataFile, err error) {
+func (t commitStager) withoutOld(ctx context.Context, f *dataFile) (out []iceberg.DataFile, err error) {
 	schema, batches, err := t.tbl.Scan(table.WithMaxConcurrency(1)).ReadTasks(ctx, []table.FileScanTask{f.task})
 	if err != nil {
 		return nil, err
@@ -131,7 +129,7 @@ func (t *Table) withoutOld(ctx context.Context, f *dataFile) (out []iceberg.Data
 }
 
 // unchanged returns the rows of a batch whose keys have not changed after a segment.
-func (t *Table) unchanged(ctx context.Context, b arrow.RecordBatch, upTo uint32) (arrow.RecordBatch, error) {
+func (t commitStager) unchanged(ctx context.Context, b arrow.RecordBatch, upTo uint32) (arrow.RecordBatch, error) {
 	defer b.Release()
 	columns := make([]arrow.Array, len(t.keyer.fields))
 	for i, f := range t.keyer.fields {

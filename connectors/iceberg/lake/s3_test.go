@@ -45,9 +45,9 @@ func testS3(t *testing.T, scheme string) {
 		must(t, tbl.Commit(t.Context(), map[connectors.TopicPartition]int64{tp: n}))
 		s.check(t, want)
 	}
-	tbl.commits = lookEvery
+	tbl.upkeep.commits = lookEvery
 	must(t, tbl.Maintain(t.Context(), Maintenance{Compact: true, MaxAge: 1}))
-	tbl.cleaning.Wait()
+	tbl.upkeep.cleaning.Wait()
 	s.check(t, want)
 
 	killed := s.open(t, 1, Positions)
@@ -58,7 +58,7 @@ func testS3(t *testing.T, scheme string) {
 		cutoff time.Duration
 		want   int
 	}{{-time.Hour, 0}, {time.Hour, 1}} {
-		n, err := tbl.removeOrphans(t.Context(), tbl.tbl, time.Now().Add(c.cutoff))
+		n, err := tbl.upkeep.removeOrphans(t.Context(), tbl.tbl, time.Now().Add(c.cutoff))
 		if err != nil || n != c.want {
 			t.Errorf("removed %d orphans before %v, want %d: %v", n, c.cutoff, c.want, err)
 		}

@@ -7,8 +7,6 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -88,15 +86,7 @@ type Table struct {
 	next       map[connectors.TopicPartition]int64
 	firstWrite time.Time
 
-	// For Maintain: commits since it looked, when it has expired snapshots and removed orphans, and
-	// what still deletes files.
-	commits  int
-	expired  time.Time
-	swept    time.Time
-	sweeping atomic.Bool
-	cleaning sync.WaitGroup
-	life     context.Context //nolint:containedctx // ends with Close
-	end      context.CancelFunc
+	upkeep maintainer
 
 	// unsure: a commit may have happened and the table could not be asked, or files is incomplete.
 	unsure bool
@@ -115,8 +105,8 @@ func Open(ctx context.Context, cat catalog.Catalog, ident table.Identifier, opts
 	if _, err := t.fs(context.WithoutCancel(ctx)); err != nil {
 		return nil, fmt.Errorf("cannot open the store of table %s: %w", t.name, err)
 	}
-	t.commits = commitsSinceCompaction(t.tbl.Metadata())
-	t.life, t.end = context.WithCancel(context.WithoutCancel(ctx))
+	t.upkeep = maintainer{Table: t, commits: commitsSinceCompaction(t.tbl.Metadata())}
+	t.upkeep.life, t.upkeep.end = context.WithCancel(context.WithoutCancel(ctx))
 	return t, nil
 }
 
@@ -221,8 +211,8 @@ func (t *Table) drop() {
 
 // Close frees everything. What was not committed is lost.
 func (t *Table) Close() {
-	t.end()
-	t.cleaning.Wait()
+	t.upkeep.end()
+	t.upkeep.cleaning.Wait()
 	t.drop()
 	t.forget(t.files)
 	t.files = nil
