@@ -15,12 +15,18 @@ import (
 // so it leaves 20 whole digits in their product.
 const numericScale = 9
 
+// typeChooser chooses the Iceberg types of a source's columns.
+type typeChooser struct {
+	choices   *tables.Choices
+	analytics bool
+}
+
 // typeOf returns the type of a new column. A key has the same type for all purposes.
-func (t *task) typeOf(src *record.Table, c *record.Column, inKey bool) iceberg.Type {
-	if typ := parseChoice(t.follower.Choices.TypeOf(src, c)); typ != nil {
+func (ch typeChooser) typeOf(src *record.Table, c *record.Column, inKey bool) iceberg.Type {
+	if typ := parseChoice(ch.choices.TypeOf(src, c)); typ != nil {
 		return typ
 	}
-	if t.analytics && !inKey {
+	if ch.analytics && !inKey {
 		return analyticTypeOf(c)
 	}
 	return typeOf(c)
@@ -51,19 +57,19 @@ func elementOf(typ iceberg.Type) iceberg.Type {
 }
 
 // numericScaleOf returns the scale to which the values of c are rounded in a column, or -1.
-func (t *task) numericScaleOf(c *record.Column, typ iceberg.Type, inKey bool) int {
+func (ch typeChooser) numericScaleOf(c *record.Column, typ iceberg.Type, inKey bool) int {
 	if element := elementOf(typ); element != nil {
 		typ = element
 	}
-	if d, ok := typ.(iceberg.DecimalType); ok && t.analytics && !inKey && tables.IsNumeric(c) {
+	if d, ok := typ.(iceberg.DecimalType); ok && ch.analytics && !inKey && tables.IsNumeric(c) {
 		return d.Scale()
 	}
 	return -1
 }
 
 // queryLosses returns a plan's remarks on queries of a column that gets the type typ.
-func (t *task) queryLosses(c *record.Column, typ iceberg.Type, inKey bool) (losses []string) {
-	if scale := t.numericScaleOf(c, typ, inKey); scale >= 0 {
+func (ch typeChooser) queryLosses(c *record.Column, typ iceberg.Type, inKey bool) (losses []string) {
+	if scale := ch.numericScaleOf(c, typ, inKey); scale >= 0 {
 		losses = append(losses, tables.NumericLoss(scale))
 	}
 	switch loss := tables.TextLoss(c); {
@@ -72,7 +78,7 @@ func (t *task) queryLosses(c *record.Column, typ iceberg.Type, inKey bool) (loss
 	case elementOf(typ) != nil:
 		losses = append(losses, "several dimensions are an error unless types makes the column string")
 	case loss == "" || !typ.Equals(iceberg.StringType{}):
-	case !t.analytics && !inKey && !analyticTypeOf(c).Equals(typ):
+	case !ch.analytics && !inKey && !analyticTypeOf(c).Equals(typ):
 		losses = append(losses, loss+tables.UseAnalytics)
 	default:
 		losses = append(losses, loss)

@@ -26,7 +26,7 @@ func (t *task) keyRows(ctx context.Context, tgt *target, keys follow.Keys) ([][]
 		return rows, err
 	}
 	for i, key := range keys.Rows {
-		if row, err := t.row(p, key, true); err == nil {
+		if row, err := t.converter.row(p, key, true); err == nil {
 			rows[i] = cloneRow(row)
 		}
 	}

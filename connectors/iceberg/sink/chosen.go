@@ -68,10 +68,10 @@ func checkChoice(text string) error {
 
 // retypeColumn gives a field the type for a source's column. A list that a user has made stays,
 // unless the config decides the types of lists.
-func (t *task) retypeColumn(c *conversion, f *iceberg.NestedField, src *record.Table, at int) {
+func (ch typeChooser) retypeColumn(c *conversion, f *iceberg.NestedField, src *record.Table, at int) {
 	from := &src.Columns[at]
-	c.ownLists = t.analytics || t.follower.Choices.TypeOf(src, from) != ""
-	c.retype(f, t.typeOf(src, from, slices.Contains(src.Key, at)))
+	c.ownLists = ch.analytics || ch.choices.TypeOf(src, from) != ""
+	c.retype(f, ch.typeOf(src, from, slices.Contains(src.Key, at)))
 }
 
 // layoutOf returns the layout for an arrangement. Its partitions replace those of all tables.

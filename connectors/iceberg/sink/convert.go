@@ -43,7 +43,7 @@ func (t *task) Convert(ctx context.Context, name string, change follow.Conversio
 		places := tables.Match(change.Table, tgt.columnNames())
 		for _, i := range change.Columns {
 			if places[i] >= 0 {
-				t.retypeColumn(c, &c.fields[places[i]], change.Table, i)
+				t.types.retypeColumn(c, &c.fields[places[i]], change.Table, i)
 			}
 		}
 		if change.Rekey {
@@ -94,7 +94,7 @@ func (c *conversion) rekey(t *task, src *record.Table, places []int) {
 	c.key = nil
 	for _, i := range src.Key {
 		if from := &src.Columns[i]; places[i] < 0 {
-			typ := t.typeOf(src, from, true)
+			typ := t.types.typeOf(src, from, true)
 			value, err := valueOf(from, typ, follow.Default(from))
 			if err != nil {
 				value = record.Null()

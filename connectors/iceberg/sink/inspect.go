@@ -72,7 +72,7 @@ func (t *task) planTarget(
 	}); err != nil {
 		return err
 	}
-	steps := t.planColumns(p.Name, schema, src, t.policy)
+	steps := t.types.planColumns(p.Name, schema, src, t.policy)
 	var columns []lake.Column
 	for i, s := range steps {
 		c := connectors.ColumnPlan{Name: s.Column.Name, SourceType: s.Column.Type}
@@ -80,7 +80,7 @@ func (t *task) planTarget(
 		if s.Action == tables.Keep {
 			f := schema.Field(s.At)
 			if converts {
-				t.retypeColumn(&conversion{}, &f, src, i)
+				t.types.retypeColumn(&conversion{}, &f, src, i)
 			}
 			typ = f.Type
 		}
@@ -89,7 +89,7 @@ func (t *task) planTarget(
 		} else {
 			c.TargetType, columns = typ.String(), append(columns, lake.Column{Name: c.Name, Type: withoutID(typ)})
 			c.Loss = cmp.Or(dates.Loss(s.Column, t.v.String(ZeroDates) == "null" && !inKey),
-				strings.Join(t.queryLosses(s.Column, typ, inKey), "; "))
+				strings.Join(t.types.queryLosses(s.Column, typ, inKey), "; "))
 		}
 		p.Columns = append(p.Columns, c)
 	}

@@ -12,19 +12,21 @@ import (
 var _ follow.TableMarker = (*task)(nil)
 
 // markOf returns a table's mark, which grows with the offsets in its snapshots.
-func (t *task) markOf(tbl *lake.Table) int64 {
+func (s storedTables) markOf(tbl *lake.Table) int64 {
 	return tbl.Progress(func(mark connectors.TopicPartition) uint64 {
-		if t.tc.VoidBelow == nil {
+		if s.tc.VoidBelow == nil {
 			return 0
 		}
 		mark.Topic, _, _ = strings.Cut(mark.Topic, "/")
-		return t.tc.VoidBelow(mark)
+		return s.tc.VoidBelow(mark)
 	})
 }
 
 // ReadTableMarks implements follow.TableMarker. It asks the catalog, also for open tables.
-func (t *task) ReadTableMarks(ctx context.Context, names []string) (map[string]int64, error) {
-	marks, err := readStored(ctx, t, names, func(_ string, tbl *lake.Table) (int64, error) { return t.markOf(tbl), nil })
+func (s storedTables) ReadTableMarks(ctx context.Context, names []string) (map[string]int64, error) {
+	marks, err := readStored(ctx, s, names, func(_ string, tbl *lake.Table) (int64, error) {
+		return s.markOf(tbl), nil
+	})
 	return marks, renewLogin(err)
 }
 

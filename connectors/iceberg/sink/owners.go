@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/iceberg/lake"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/record"
@@ -25,31 +26,38 @@ var (
 // ownerProperty has the record of a table's owner as JSON.
 const ownerProperty = "millrace.owner"
 
+// storedTables reads and writes the owners and marks of tables in the catalog. It does not use the
+// task's open tables.
+type storedTables struct {
+	tc  connectors.TaskContext
+	cat *lake.Catalog
+}
+
 // withStored calls f for a table as the catalog has it, if it exists. An open table keeps its
 // pending changes.
-func (t *task) withStored(ctx context.Context, name string, f func(*lake.Table) error) error {
-	tbl, err := lake.Open(ctx, t.cat, strings.Split(name, "."), lake.Options{Connector: t.tc.Connector})
+func (s storedTables) withStored(ctx context.Context, name string, f func(*lake.Table) error) error {
+	tbl, err := lake.Open(ctx, s.cat, strings.Split(name, "."), lake.Options{Connector: s.tc.Connector})
 	if lake.IsMissing(err) {
 		return nil
 	} else if err != nil {
 		return failure(err)
 	}
 	defer tbl.Close()
-	if t.tc.Moved != nil {
-		t.tc.Moved()
+	if s.tc.Moved != nil {
+		s.tc.Moved()
 	}
 	return f(tbl)
 }
 
 // eachStored is withStored for several tables, with concurrent calls of f. An error ends all.
-func (t *task) eachStored(
+func (s storedTables) eachStored(
 	ctx context.Context, names []string, f func(ctx context.Context, name string, tbl *lake.Table) error,
 ) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(requestsAtOnce)
 	for _, name := range names {
 		g.Go(func() error {
-			return t.withStored(ctx, name, func(tbl *lake.Table) error { return f(ctx, name, tbl) })
+			return s.withStored(ctx, name, func(tbl *lake.Table) error { return f(ctx, name, tbl) })
 		})
 	}
 	return g.Wait()
@@ -57,11 +65,11 @@ func (t *task) eachStored(
 
 // readStored calls read for those tables that exist, and returns the results by name.
 func readStored[T any](
-	ctx context.Context, t *task, names []string, read func(name string, tbl *lake.Table) (T, error),
+	ctx context.Context, s storedTables, names []string, read func(name string, tbl *lake.Table) (T, error),
 ) (map[string]T, error) {
 	var mu sync.Mutex // guards: results, and orders the calls of read
 	results := map[string]T{}
-	err := t.eachStored(ctx, names, func(_ context.Context, name string, tbl *lake.Table) (err error) {
+	err := s.eachStored(ctx, names, func(_ context.Context, name string, tbl *lake.Table) (err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		results[name], err = read(name, tbl)
@@ -74,8 +82,8 @@ func readStored[T any](
 }
 
 // ReadOwners implements follow.Ledger.
-func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
-	return readStored(ctx, t, names, func(name string, tbl *lake.Table) (o guard.Owner, _ error) {
+func (s storedTables) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
+	return readStored(ctx, s, names, func(name string, tbl *lake.Table) (o guard.Owner, _ error) {
 		if text := tbl.Properties()[ownerProperty]; text != "" && json.Unmarshal([]byte(text), &o) != nil {
 			return o, fmt.Errorf("the property %s of table %s is damaged; remove it", ownerProperty, name)
 		}
@@ -97,16 +105,16 @@ func (t *task) TableOf(r *record.Record) string {
 func (*task) ExpectTables(context.Context, []string) error { return nil }
 
 // WriteOwners implements follow.Ledger.
-func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {
+func (s storedTables) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {
 	names := slices.Collect(maps.Keys(owners))
-	return t.eachStored(ctx, names, func(ctx context.Context, name string, tbl *lake.Table) error {
+	return s.eachStored(ctx, names, func(ctx context.Context, name string, tbl *lake.Table) error {
 		text, _ := json.Marshal(owners[name]) // it has only text and booleans
 		return failure(tbl.SetProperty(ctx, ownerProperty, string(text)))
 	})
 }
 
 // HasTable implements follow.Ledger.
-func (t *task) HasTable(ctx context.Context, name string) (exists bool, err error) {
-	err = t.withStored(ctx, name, func(*lake.Table) error { exists = true; return nil })
+func (s storedTables) HasTable(ctx context.Context, name string) (exists bool, err error) {
+	err = s.withStored(ctx, name, func(*lake.Table) error { exists = true; return nil })
 	return exists, err
 }

@@ -99,7 +99,7 @@ func (tgt *target) mapColumns(t *task, src *record.Table, key []int, steps table
 		c.key = slices.Contains(key, c.from)
 		if c.from >= 0 {
 			c.mayRound = precisionOf(f.Type).MayChange(&src.Columns[c.from])
-			c.numericScale = t.numericScaleOf(&src.Columns[c.from], f.Type, c.key)
+			c.numericScale = t.types.numericScaleOf(&src.Columns[c.from], f.Type, c.key)
 		} else {
 			var err error
 			if c.missing, err = writeDefault(f); err != nil {
@@ -182,12 +182,12 @@ func (tgt *target) deletesBy(src *record.Table, key []int) bool {
 	return !tgt.KeyIsSet() || tgt.HasKey(names)
 }
 
-func (t *task) planColumns(
+func (ch typeChooser) planColumns(
 	name string, schema *iceberg.Schema, src *record.Table, policy tables.Policy,
 ) tables.Steps[iceberg.Type] {
 	return tables.Plan(src, tables.Target[iceberg.Type]{
 		Name: name, Columns: namesOf(schema),
-		TypeOf: func(c *record.Column, inKey bool) (iceberg.Type, error) { return t.typeOf(src, c, inKey), nil },
+		TypeOf: func(c *record.Column, inKey bool) (iceberg.Type, error) { return ch.typeOf(src, c, inKey), nil },
 		// valueOf checks each value, so a column that Iceberg cannot widen takes the values that fit.
 		Compare: func(at int, _ *record.Column, want iceberg.Type) (tables.Verdict, iceberg.Type) {
 			if widens(schema.Field(at).Type, want) {
@@ -204,7 +204,7 @@ func (tgt *target) evolve(
 ) (tables.Steps[iceberg.Type], error) {
 	var last error
 	for range 6 { // another writer may change the table meanwhile
-		steps := t.planColumns(tgt.name, tgt.Schema(), src, policy)
+		steps := t.types.planColumns(tgt.name, tgt.Schema(), src, policy)
 		if err := steps.Err(); err != nil || !steps.Changes() {
 			return steps, err
 		}

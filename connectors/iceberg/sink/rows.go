@@ -6,19 +6,33 @@ import (
 
 	"github.com/apache/iceberg-go"
 
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
 
+// rowConverter converts the rows of a batch to the types of their tables.
+type rowConverter struct {
+	rounder        *tables.Rounder
+	counts         *follow.Counts
+	nullsZeroDates bool
+	// cells has the values of the batch's rows, and zeroDates counts the replaced ones.
+	cells     []record.Datum
+	zeroDates int64
+}
+
+// reset begins the next batch, which reuses the memory of the rows.
+func (rc *rowConverter) reset() { rc.cells, rc.zeroDates = rc.cells[:0], 0 }
+
 // row gives a source's row the form of its table's. With keyOnly the other columns are null.
-func (t *task) row(p *plan, from record.Row, keyOnly bool) ([]record.Datum, error) {
+func (rc *rowConverter) row(p *plan, from record.Row, keyOnly bool) ([]record.Datum, error) {
 	width := len(p.columns)
-	if cap(t.cells)-len(t.cells) < width {
-		t.cells = make([]record.Datum, 0, max(4096, 64*width)) // rows keep the memory of before
+	if cap(rc.cells)-len(rc.cells) < width {
+		rc.cells = make([]record.Datum, 0, max(4096, 64*width)) // rows keep the memory of before
 	}
-	n := len(t.cells)
-	t.cells = t.cells[:n+width]
-	row := t.cells[n:len(t.cells):len(t.cells)]
+	n := len(rc.cells)
+	rc.cells = rc.cells[:n+width]
+	row := rc.cells[n:len(rc.cells):len(rc.cells)]
 	for i := range p.columns {
 		to := &p.columns[i]
 		if keyOnly && !to.key {
@@ -35,19 +49,19 @@ func (t *task) row(p *plan, from record.Row, keyOnly bool) ([]record.Datum, erro
 		}
 		if to.numericScale >= 0 {
 			var rounded bool
-			if d, rounded = t.rounder.FitNumeric(c, d, to.numericScale); rounded {
-				t.counts.Numerics++
+			if d, rounded = rc.rounder.FitNumeric(c, d, to.numericScale); rounded {
+				rc.counts.Numerics++
 			}
 		}
 		var err error
 		if row[i], err = valueOf(c, to.typ, d); err != nil || to.mayRound {
-			err = t.round(p, to, d, err)
+			err = rc.round(p, to, d, err)
 		}
 		if err != nil {
-			if !errors.Is(err, errDate) || t.v.String(ZeroDates) != "null" || to.key {
+			if !errors.Is(err, errDate) || !rc.nullsZeroDates || to.key {
 				return nil, p.valueError(to, err)
 			}
-			t.zeroDates++
+			rc.zeroDates++
 			row[i] = record.Null()
 		}
 		if (to.key || to.required) && row[i].IsNull() {
@@ -58,16 +72,16 @@ func (t *task) row(p *plan, from record.Row, keyOnly bool) ([]record.Datum, erro
 }
 
 // round applies rounding.enabled to a value. err is the result of valueOf.
-func (t *task) round(p *plan, to *column, d record.Datum, err error) error {
+func (rc *rowConverter) round(p *plan, to *column, d record.Datum, err error) error {
 	if err == nil {
 		err = precisionOf(to.typ).Check(&p.src.Columns[to.from], d)
 	} else if !errors.Is(err, errTimeOfDay) || !to.typ.Equals(iceberg.DateType{}) {
 		return err
 	}
-	if err == nil || to.key || !t.rounder.Allows(err) {
+	if err == nil || to.key || !rc.rounder.Allows(err) {
 		return err
 	}
-	t.rounder.Report(p.table, to.name, to.typ.String())
+	rc.rounder.Report(p.table, to.name, to.typ.String())
 	return nil
 }
 

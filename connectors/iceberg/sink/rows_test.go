@@ -126,7 +126,7 @@ func TestRounding(t *testing.T) {
 			k := open(t, icetest.NewREST(t), config...)
 			findings := map[string]int{}
 			k.tc.Findings = func(check string, list []connectors.Finding) { findings[check] = len(list) }
-			k.rounder = tables.NewRounder(k.tc, k.v)
+			k.converter.rounder = tables.NewRounder(k.tc, k.v)
 			mustWrite(t, k, 0, created(source("id int", "v "+c.from), record.Int(1), record.Null()))
 			err := write(t, k, 1, created(source("id int", "v "+c.to), record.Int(2), c.value))
 			reported := setting == "" && c.slight

@@ -108,7 +108,7 @@ func (t *task) create(ctx context.Context, ident table.Identifier, first *record
 	for i := range first.Table.Columns {
 		c := &first.Table.Columns[i]
 		inKey := slices.Contains(first.Table.Key, i)
-		column := lake.Column{Name: c.Name, Type: t.typeOf(first.Table, c, inKey), Key: inKey, Doc: c.Comment}
+		column := lake.Column{Name: c.Name, Type: t.types.typeOf(first.Table, c, inKey), Key: inKey, Doc: c.Comment}
 		switch {
 		case t.follower.Choices.TypeOf(first.Table, c) != "":
 		case (isText(c) || c.Untyped) && i < len(first.After) && lake.PartitionsByTime(t.v.String(Partitions), c.Name):
@@ -191,9 +191,4 @@ func (tgt *target) commit(ctx context.Context) error {
 	clear(tgt.first)
 	clear(tgt.next)
 	return nil
-}
-
-// maintain keeps the table quick to read. What fails there is tried again later.
-func (tgt *target) maintain(ctx context.Context, t *task, until time.Time) error {
-	return t.afterMaintenance(ctx, tgt.name, tgt.Maintain(ctx, t.maintenance(until)))
 }

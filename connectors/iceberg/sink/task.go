@@ -17,37 +17,37 @@ import (
 )
 
 type task struct {
-	tc       connectors.TaskContext
-	v        configdef.Values
-	policy   tables.Policy
-	interval time.Duration
-	buffer   int64
-	cat      *lake.Catalog
-	memory   lake.Memory
-	tables   map[string]*target
-	ahead    tablesAhead
-	events   tables.Reader
-	keys     tables.Keys
-	owners   *tables.Owners
-	rounder  *tables.Rounder
-	namer    tables.Namer
-	left     tables.Left
-	mine     map[connectors.TopicPartition]bool
-	follower *follow.Follower
-	counts   follow.Counts
-	// zeroDates counts the replaced values of items.
-	zeroDates int64
+	storedTables
+
+	tc        connectors.TaskContext
+	v         configdef.Values
+	policy    tables.Policy
+	interval  time.Duration
+	buffer    int64
+	cat       *lake.Catalog
+	memory    lake.Memory
+	tables    map[string]*target
+	ahead     tablesAhead
+	events    tables.Reader
+	keys      tables.Keys
+	owners    *tables.Owners
+	namer     tables.Namer
+	left      tables.Left
+	mine      map[connectors.TopicPartition]bool
+	follower  *follow.Follower
+	counts    follow.Counts
 	analytics bool
+
+	types      typeChooser
+	converter  rowConverter
+	maintainer maintainer
 
 	// taken is the last record of each lane that was put.
 	taken  map[lane]place
 	finish bool // the next Flush commits all
 	// waited is how long the last commits have kept changes waiting. It counts towards their interval.
 	waited time.Duration
-	rested time.Time // when compaction may continue
-	rounds rounds
 	items  []item
-	cells  []record.Datum // of items
 }
 
 // lane is a sequence of records whose offsets rise: a topic partition, or one source table in it. The worker can hold
@@ -99,7 +99,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 		return err
 	}
 	t.reportConfig()
-	t.rounds.next = time.Now().Add(firstRound)
+	t.maintainer.rounds.next = time.Now().Add(firstRound)
 	return failure(t.cat.Prepare(ctx))
 }
 
@@ -114,12 +114,18 @@ func (t *task) connect(ctx context.Context, tc connectors.TaskContext) error {
 	t.tables, t.taken = map[string]*target{}, map[lane]place{}
 	t.mine = map[connectors.TopicPartition]bool{}
 	t.events, t.left = tables.Reader{Sink: "iceberg"}, tables.Left{Logger: tc.Logger}
-	t.keys, t.rounder = tables.Keys{Plain: v.String(PlainKeyColumn)}, tables.NewRounder(tc, v)
+	t.keys = tables.Keys{Plain: v.String(PlainKeyColumn)}
+	t.converter = rowConverter{
+		rounder: tables.NewRounder(tc, v), counts: &t.counts, nullsZeroDates: v.String(ZeroDates) == "null",
+	}
 	t.follower = t.newFollower()
+	t.types = typeChooser{choices: &t.follower.Choices, analytics: t.analytics}
+	t.maintainer = maintainer{task: t}
 	t.owners = tables.NewOwners(tc, TableFormat, v.String(TableFormat))
 	t.namer = tables.Namer{Format: v.String(TableFormat), Part: namePart, Routes: tables.RoutesOf(v)}
 	var err error
 	t.cat, err = lake.Connect(ctx, catalogOf(v))
+	t.storedTables = storedTables{tc: tc, cat: t.cat}
 	return failure(err)
 }
 
@@ -241,7 +247,7 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 		}
 		t.counts.LeftOut += t.items[i].left
 	}
-	t.counts.ZeroDates += t.zeroDates
+	t.counts.ZeroDates += t.converter.zeroDates
 	t.counts.Report(t.tc)
 	for i := range originals { // a refused record has lost its table
 		l, at := placeOf(&originals[i])
@@ -258,7 +264,8 @@ func placeOf(r *record.Record) (lane, place) { return laneOf(r), place{r.Offset,
 // read before do not fit.
 func (t *task) read(ctx context.Context, records []record.Record) (again bool, err error) {
 	clear(t.items)
-	t.items, t.cells, t.zeroDates = t.items[:0], t.cells[:0], 0
+	t.items = t.items[:0]
+	t.converter.reset()
 	var blamed []error
 	versions := map[*target]int{}
 	for i := range records {
@@ -345,7 +352,7 @@ func (t *task) readRows(it item, p *plan, c *record.ChangeEvent) error {
 		if c.Before == nil {
 			return errors.New("the delete has no key")
 		}
-		key, err := t.row(p, c.Before, true)
+		key, err := t.converter.row(p, c.Before, true)
 		if err == nil {
 			t.add(it, remove, key)
 		}
@@ -357,7 +364,7 @@ func (t *task) readRows(it item, p *plan, c *record.ChangeEvent) error {
 	if p.lacks != nil {
 		return p.lacks
 	}
-	row, err := t.row(p, c.After, false)
+	row, err := t.converter.row(p, c.After, false)
 	if err != nil {
 		return err
 	}
@@ -366,7 +373,7 @@ func (t *task) readRows(it item, p *plan, c *record.ChangeEvent) error {
 		op = upsert
 	}
 	if c.Before != nil && op == upsert {
-		old, err := t.row(p, c.Before, true)
+		old, err := t.converter.row(p, c.Before, true)
 		if err != nil {
 			return err
 		}
@@ -420,7 +427,7 @@ func (t *task) Flush(ctx context.Context) error {
 	}
 	if len(due) == 0 {
 		t.finish = false
-		return failure(t.tidy(ctx))
+		return failure(t.maintainer.tidy(ctx))
 	}
 	began := time.Now()
 	if err := commitAll(ctx, due); err != nil {
@@ -429,27 +436,11 @@ func (t *task) Flush(ctx context.Context) error {
 	if err := t.noteMarks(ctx, due); err != nil {
 		return err
 	}
-	if err := t.maintain(ctx, due); err != nil {
+	if err := t.maintainer.maintain(ctx, due); err != nil {
 		return failure(err)
 	}
 	t.finish, t.waited = false, min(time.Since(began), t.interval/2)
 	return nil
-}
-
-// shortestCompaction is the time for compaction between commits that follow each other closely.
-const shortestCompaction = 2 * time.Second
-
-// maintain gives compaction half an interval. Then it rests for twice as long as it has taken, so
-// that the task catches up with the changes that have waited.
-func (t *task) maintain(ctx context.Context, tables []*target) error {
-	began := time.Now()
-	if began.Before(t.rested) {
-		return each(tables, writersAtOnce, func(tgt *target) error { return tgt.maintain(ctx, t, began) })
-	}
-	until := began.Add(max(t.interval/2, shortestCompaction))
-	err := each(tables, writersAtOnce, func(tgt *target) error { return tgt.maintain(ctx, t, until) })
-	t.rested = time.Now().Add(2 * time.Since(began))
-	return err
 }
 
 // Close implements connectors.SinkTask.

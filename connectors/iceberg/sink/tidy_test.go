@@ -19,7 +19,7 @@ func TestIdleTableExpires(t *testing.T) {
 		mustWrite(t, k, id, created(tab, record.Int(id)))
 	}
 	testkit.Eventually(t, time.Minute, "only the last snapshot stays", func() error {
-		k.rounds.next = time.Time{}
+		k.maintainer.rounds.next = time.Time{}
 		if err := k.Flush(t.Context()); err != nil {
 			return err
 		}
