@@ -114,8 +114,6 @@ type Coordinator struct {
 	raftRuns atomic.Bool
 	// restoring: the state is being replaced, and no session may begin.
 	restoring atomic.Bool
-	// leaving holds the ids of the nodes that are being removed.
-	leaving sync.Map
 
 	// Set before ready is closed.
 	mux  *raftnode.Mux
@@ -125,13 +123,8 @@ type Coordinator struct {
 	// peers are the other coordinators, for code.
 	peers *clusterclient.Client
 
-	// known is the cluster's id as the data directory has it.
-	known atomic.Pointer[string]
-
-	// Owned by register, once Run has called enter: the node takes part in Raft, has looked whether the peers are another cluster.
-	entered, peersSeen bool
-	// unusedTold: the log says that the embedded broker here is not what the cluster uses. Owned by register, too.
-	unusedTold bool
+	registrar *registrar
+	admission *admission
 
 	wake   chan struct{} // to the reconcile loop, capacity 1
 	rounds rounds
@@ -158,6 +151,7 @@ func New(o Options) (*Coordinator, error) {
 	c.peers = clusterclient.New(nil, o.Dial)
 	c.fsm = fsm.New(c.changed)
 	c.sessions = session.New(o.Timing, c.wakeLoop)
+	c.registrar, c.admission = &registrar{Coordinator: c}, &admission{Coordinator: c}
 	c.pin.c = c
 	c.bound = leaseBound{c: c, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 	return c, nil
@@ -202,7 +196,7 @@ func (c *Coordinator) Addr() string { return c.mux.Advertised() }
 
 // Run runs the coordinator until ctx ends or something fails that it cannot go on without. On the way out it hands leadership over.
 func (c *Coordinator) Run(ctx context.Context) error {
-	if _, err := os.Stat(c.removedMark()); err == nil {
+	if _, err := os.Stat(c.registrar.removedMark()); err == nil {
 		return fault.New(fault.Conflict, "%v", ErrRemoved)
 	}
 	var err error
@@ -228,7 +222,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 	}
 	c.raftRuns.Store(true)
 	stopGRPC := c.serve(&serving)
-	if err := c.enter(); err != nil {
+	if err := c.registrar.enter(); err != nil {
 		return errors.Join(err, c.raft.Shutdown(ctx), mux.Close(), serving.Wait())
 	}
 	close(c.ready)
@@ -246,7 +240,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 		return nil
 	})
 	g.Go(func() error { return c.lead(run) })
-	g.Go(func() error { return c.register(run) })
+	g.Go(func() error { return c.registrar.register(run) })
 	g.Go(func() error { c.keepCode(run); return nil })
 	g.Go(func() error {
 		select {
@@ -380,7 +374,7 @@ func (c *Coordinator) otherBrokers(cluster *commandv1.SetCluster) bool {
 }
 
 // unusedBroker tells once that the cluster does not use the embedded broker here, and the way out.
-func (c *Coordinator) unusedBroker() {
+func (c *registrar) unusedBroker() {
 	var cluster *commandv1.SetCluster
 	c.fsm.View(func(s *state.State) { cluster = s.Cluster() })
 	if c.unusedTold || !c.opts.EmbeddedBroker || cluster == nil || slices.Equal(cluster.Brokers, c.opts.Brokers) || c.raft.IsLeader() && !c.leading.Load() {

@@ -121,8 +121,11 @@ func whole(t *testing.T, ms ...*member) {
 				}
 			})
 			l, led := m.Leader()
-			if !led || voters != len(ms) || len(ids) != len(ms) || len(m.raft.Members()) != len(ms) || m.clusterID() != ms[0].clusterID() {
-				return fmt.Errorf("%s: leader %v, %v, nodes %v, cluster %s", m.opts.NodeID, l, m.raft.Members(), ids, m.clusterID())
+			cluster := m.registrar.clusterID()
+			knowsAll := voters == len(ms) && len(ids) == len(ms) && len(m.raft.Members()) == len(ms)
+			if !led || !knowsAll || cluster != ms[0].registrar.clusterID() {
+				return fmt.Errorf("%s: leader %v, %v, nodes %v, cluster %s",
+					m.opts.NodeID, l, m.raft.Members(), ids, cluster)
 			}
 		}
 		return nil
@@ -210,7 +213,7 @@ func TestNoClusterByAccident(t *testing.T) {
 	ms := []*member{start(t, a), start(t, b), start(t, alone)}
 	time.Sleep(1500 * time.Millisecond) // several elections long
 	for _, m := range ms {
-		if id := m.clusterID(); id != "" || len(m.raft.Members()) > 0 {
+		if id := m.registrar.clusterID(); id != "" || len(m.raft.Members()) > 0 {
 			t.Errorf("%s is in cluster %q with %v", m.opts.NodeID, id, m.raft.Members())
 		}
 	}
@@ -231,7 +234,7 @@ func TestDataOfAnotherCluster(t *testing.T) {
 		if err := back.ended(t); !errors.Is(err, errOtherCluster) {
 			t.Errorf("beside %s it ended with %v", id, err)
 		}
-		if _, err := os.Stat(back.removedMark()); err == nil {
+		if _, err := os.Stat(back.registrar.removedMark()); err == nil {
 			t.Errorf("beside %s it counts as removed", id)
 		}
 	}
@@ -244,7 +247,7 @@ func TestStrangerInJoin(t *testing.T) {
 	whole(t, other)
 	m := others(ms, leaderOf(t, ms...))[0]
 	testkit.Eventually(t, 10*time.Second, "the cluster's id is kept", func() error {
-		_, err := os.Stat(m.clusterMark())
+		_, err := os.Stat(m.registrar.clusterMark())
 		return err
 	})
 	if err := m.end(t); err != nil {
@@ -547,7 +550,7 @@ func TestRestore(t *testing.T) {
 	whole(t, ms...)
 	sameState(t, ms...)
 	leaderOf(t, ms...).View(func(s *state.State) {
-		if len(s.Connectors()) != 50 || s.Cluster().ClusterId != old.clusterID() || len(s.Nodes()) != 3 {
+		if len(s.Connectors()) != 50 || s.Cluster().ClusterId != old.registrar.clusterID() || len(s.Nodes()) != 3 {
 			t.Errorf("%d connectors, cluster %v, nodes %v", len(s.Connectors()), s.Cluster(), s.Nodes())
 		}
 	})
@@ -706,7 +709,7 @@ func TestRemovedFindsOut(t *testing.T) {
 	if err := third.ended(t); !errors.Is(err, ErrRemoved) {
 		t.Errorf("alive: ended with %v", err)
 	}
-	if err := os.Remove(third.removedMark()); err != nil {
+	if err := os.Remove(third.registrar.removedMark()); err != nil {
 		t.Fatal(err)
 	}
 	if err := start(t, third.opts).ended(t); !errors.Is(err, ErrRemoved) {

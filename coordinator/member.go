@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -33,12 +35,28 @@ var (
 	errNoLeader     = errors.New("no leader is known")
 )
 
+// registrar enters this node into its cluster, and keeps the node's entry there up to date.
+type registrar struct {
+	*Coordinator
+	// known is the cluster's id as the data directory has it.
+	known atomic.Pointer[string]
+
+	// The goroutine of register owns the other fields, once Run has called enter.
+
+	// entered means that the node takes part in Raft.
+	entered bool
+	// peersSeen means that the node has checked whether its peers belong to another cluster.
+	peersSeen bool
+	// unusedTold means that the log says that the cluster does not use this node's embedded broker.
+	unusedTold bool
+}
+
 // removedMark is the file that keeps a removed node from coming back with what it knew.
-func (c *Coordinator) removedMark() string { return filepath.Join(c.opts.DataDir, "raft", "removed") }
+func (c *registrar) removedMark() string { return filepath.Join(c.opts.DataDir, "raft", "removed") }
 
 // enter makes a cluster, or opens the node to one that it has been in. A fresh node that is to join or to make one with others stays shut until
 // register has found out which.
-func (c *Coordinator) enter() error {
+func (c *registrar) enter() error {
 	if err := c.ownData(); err != nil {
 		return err
 	}
@@ -60,7 +78,7 @@ func (c *Coordinator) enter() error {
 }
 
 // ownData returns an error where the log has this node's place under another id: no vote would ever be its own.
-func (c *Coordinator) ownData() error {
+func (c *registrar) ownData() error {
 	if _, member := c.raft.Member(c.opts.NodeID); member || len(c.opts.Join) > 0 { // one that joins may not have its own entry yet
 		return nil
 	}
@@ -75,10 +93,10 @@ func (c *Coordinator) ownData() error {
 }
 
 // clusterMark is the file with the cluster's id. At a start the log tells it late: what is not applied yet is not known.
-func (c *Coordinator) clusterMark() string { return filepath.Join(c.opts.DataDir, "raft", "cluster") }
+func (c *registrar) clusterMark() string { return filepath.Join(c.opts.DataDir, "raft", "cluster") }
 
 // remember keeps the cluster's id for the next start.
-func (c *Coordinator) remember() {
+func (c *registrar) remember() {
 	id := c.clusterID()
 	if had := c.known.Load(); id == "" || had != nil && *had == id {
 		return
@@ -96,13 +114,13 @@ func (c *Coordinator) remember() {
 }
 
 // open lets Raft's messages in.
-func (c *Coordinator) open() {
+func (c *registrar) open() {
 	c.entered = true
 	c.mux.OpenRaft()
 }
 
 // register makes this node known to the cluster, and keeps its entry true. It returns an error only when the node can't stay.
-func (c *Coordinator) register(ctx context.Context) error {
+func (c *registrar) register(ctx context.Context) error {
 	changed, stop := c.watch()
 	defer stop()
 	client := clusterclient.New(c.opts.Join, c.opts.Dial)
@@ -143,7 +161,7 @@ func (c *Coordinator) register(ctx context.Context) error {
 	}
 }
 
-func (c *Coordinator) registerOnce(ctx context.Context, client *clusterclient.Client) error {
+func (c *registrar) registerOnce(ctx context.Context, client *clusterclient.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	me := c.self()
@@ -196,7 +214,7 @@ func (c *Coordinator) registerOnce(ctx context.Context, client *clusterclient.Cl
 }
 
 // stranger returns ErrRemoved when the leader does not have this node among the members.
-func (c *Coordinator) stranger(ctx context.Context, client *clusterclient.Client) error {
+func (c *registrar) stranger(ctx context.Context, client *clusterclient.Client) error {
 	c.learn(client)
 	return client.Leader(ctx, func(ctx context.Context, cc clusterv1.ClusterClient) error {
 		info, err := cc.Info(ctx, &clusterv1.InfoRequest{})
@@ -215,7 +233,7 @@ func (c *Coordinator) stranger(ctx context.Context, client *clusterclient.Client
 }
 
 // learn tells a client where the leader is, or else where the members are, as far as this node knows: it need not have been given any to join.
-func (c *Coordinator) learn(client *clusterclient.Client) {
+func (c *registrar) learn(client *clusterclient.Client) {
 	_, leader := c.raft.Leader()
 	info := &clusterv1.InfoResponse{LeaderAddr: leader}
 	if leader == "" {
@@ -226,10 +244,10 @@ func (c *Coordinator) learn(client *clusterclient.Client) {
 	client.Learn(info)
 }
 
-func (c *Coordinator) join(ctx context.Context, client *clusterclient.Client, r *clusterv1.JoinRequest) error {
+func (c *registrar) join(ctx context.Context, client *clusterclient.Client, r *clusterv1.JoinRequest) error {
 	r.OldestProtocol = clusterv1.OldestProtocol
 	if c.leading.Load() {
-		return c.admit(ctx, r)
+		return c.admission.admit(ctx, r)
 	}
 	c.learn(client)
 	err := client.Leader(ctx, func(ctx context.Context, cc clusterv1.ClusterClient) error {
@@ -244,7 +262,7 @@ func (c *Coordinator) join(ctx context.Context, client *clusterclient.Client, r 
 
 // together makes a cluster with the other coordinators that wait for one, when all of them are there and have the same in mind. It opens the
 // node; when one of them is in a cluster already it leaves that to join, unless the cluster was made with this node a moment ago and needs its vote.
-func (c *Coordinator) together(ctx context.Context, client *clusterclient.Client) error {
+func (c *registrar) together(ctx context.Context, client *clusterclient.Client) error {
 	expect := c.opts.BootstrapExpect
 	found := map[string]raftnode.Member{c.opts.NodeID: {ID: c.opts.NodeID, Addr: c.Addr()}}
 	var away error
@@ -289,7 +307,7 @@ func (c *Coordinator) together(ctx context.Context, client *clusterclient.Client
 }
 
 // otherCluster returns an error when this node is a cluster of its own and the nodes to join are another one: two clusters where one was meant.
-func (c *Coordinator) otherCluster(ctx context.Context, client *clusterclient.Client) error {
+func (c *registrar) otherCluster(ctx context.Context, client *clusterclient.Client) error {
 	if c.peersSeen || len(c.opts.Join) == 0 || len(c.raft.Members()) > 1 {
 		return nil
 	}
@@ -308,7 +326,7 @@ func (c *Coordinator) otherCluster(ctx context.Context, client *clusterclient.Cl
 	return nil
 }
 
-func (c *Coordinator) clusterID() (id string) {
+func (c *registrar) clusterID() (id string) {
 	c.fsm.View(func(s *state.State) { id = s.Cluster().GetClusterId() })
 	if had := c.known.Load(); id == "" && had != nil {
 		return *had
@@ -316,13 +334,20 @@ func (c *Coordinator) clusterID() (id string) {
 	return id
 }
 
+// admission decides on the leader which nodes may join, and adds them to Raft.
+type admission struct {
+	*Coordinator
+	// leaving holds the ids of the nodes that are being removed.
+	leaving sync.Map
+}
+
 // admit makes a node known, and a member of the Raft group when it is a coordinator. On the leader.
-func (c *Coordinator) admit(ctx context.Context, r *clusterv1.JoinRequest) error {
+func (c *admission) admit(ctx context.Context, r *clusterv1.JoinRequest) error {
 	n := r.Node
 	if err := clusterv1.CheckProtocol(n, r.OldestProtocol); err != nil {
 		return fault.New(fault.Conflict, "%v", err)
 	}
-	if mine := c.clusterID(); r.ClusterId != "" && r.ClusterId != mine {
+	if mine := c.registrar.clusterID(); r.ClusterId != "" && r.ClusterId != mine {
 		return fault.New(fault.Conflict, "the data of node %s belongs to cluster %s, but this is cluster %s: start it with an empty --data directory", n.Id, r.ClusterId, mine)
 	}
 	var have *commandv1.Node
@@ -353,7 +378,7 @@ func (c *Coordinator) admit(ctx context.Context, r *clusterv1.JoinRequest) error
 }
 
 // twin is where another coordinator with a node's id answers; empty: there is none. A node may have moved, and what answers at its old address be another one.
-func (c *Coordinator) twin(ctx context.Context, n *clusterv1.NodeInfo) string {
+func (c *admission) twin(ctx context.Context, n *clusterv1.NodeInfo) string {
 	m, member := c.raft.Member(n.Id)
 	switch {
 	case !n.Coordinator:
@@ -373,7 +398,7 @@ func (c *Coordinator) twin(ctx context.Context, n *clusterv1.NodeInfo) string {
 }
 
 // enrol gives a coordinator its place in the Raft group.
-func (c *Coordinator) enrol(ctx context.Context, n *clusterv1.NodeInfo, learner, listed bool) error {
+func (c *admission) enrol(ctx context.Context, n *clusterv1.NodeInfo, learner, listed bool) error {
 	if n.Id != c.opts.NodeID {
 		c.pin.suspend()
 		defer c.pin.resume()
@@ -434,8 +459,8 @@ func (c *Coordinator) Remove(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTime)
 	defer cancel()
 	// Off the list and not yet out of the group it would be listed anew if it asked.
-	c.leaving.Store(id, nil)
-	defer c.leaving.Delete(id)
+	c.admission.leaving.Store(id, nil)
+	defer c.admission.leaving.Delete(id)
 	if node != nil {
 		// First, so that the node gets this entry while it still gets any.
 		if _, err := c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_RemoveNode{RemoveNode: &commandv1.RemoveNode{Id: id}}}); err != nil {

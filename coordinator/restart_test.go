@@ -125,7 +125,7 @@ func TestCodeOutlivesRestart(t *testing.T) {
 func TestBrokersAfterRestart(t *testing.T) {
 	t.Parallel()
 	m := together(t, 1)[0]
-	id := m.clusterID()
+	id := m.registrar.clusterID()
 	for _, c := range []struct {
 		name     string
 		given    []string
@@ -232,13 +232,13 @@ func opensAtOnce(t *testing.T, o Options) bool {
 		t.Fatal(err)
 	}
 	client := clusterclient.New(nil, nil)
-	if err := c.together(t.Context(), client); err != nil {
+	if err := c.registrar.together(t.Context(), client); err != nil {
 		t.Log(err)
 	}
 	if err := errors.Join(client.Close(), c.raft.Shutdown(t.Context()), c.mux.Close()); err != nil {
 		t.Error(err)
 	}
-	return c.entered
+	return c.registrar.entered
 }
 
 // A coordinator that lost its directory does not vote at once when all start together: peers that have not applied their logs yet look as if the cluster had

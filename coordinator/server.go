@@ -69,7 +69,7 @@ func (s server) Join(ctx context.Context, r *clusterv1.JoinRequest) (*clusterv1.
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	if err := s.c.admit(ctx, r); err != nil {
+	if err := s.c.admission.admit(ctx, r); err != nil {
 		switch {
 		case errors.Is(err, ErrNotLeader):
 			return nil, s.notLeader()
@@ -200,7 +200,7 @@ func (c *Coordinator) admitWorker(ctx context.Context, n *clusterv1.NodeInfo) er
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	return c.admit(ctx, &clusterv1.JoinRequest{Node: n})
+	return c.admission.admit(ctx, &clusterv1.JoinRequest{Node: n})
 }
 
 // send is the sending half: welcome, then answers to heartbeats, and what the worker is to run whenever that differs from what was sent last.

@@ -13,7 +13,7 @@ import (
 // unproven refuses a new member where REST has logins and nodes prove nothing to each other: it would get the log,
 // with what passwords are in it, and answer without a login once it leads. Members of such a cluster go on at the
 // addresses that they have.
-func (c *Coordinator) unproven(n *clusterv1.NodeInfo, have *commandv1.Node) error {
+func (c *admission) unproven(n *clusterv1.NodeInfo, have *commandv1.Node) error {
 	m, member := c.raft.Member(n.Id)
 	switch {
 	case !c.opts.Logins || c.opts.TLS != nil || n.Id == c.opts.NodeID:
