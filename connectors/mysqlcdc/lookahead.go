@@ -81,8 +81,15 @@ func (o *outlook) since(
 	return changed, last
 }
 
+// shapeFinder finds the columns that tables have at the stream's position. It reads the catalog, and
+// then the log ahead, for statements that have changed the tables since.
+type shapeFinder struct {
+	*stream
+	outlook outlook
+}
+
 // extend reads the log to its end: from a place or a set of GTIDs, or from where it was read to before.
-func (s *stream) extend(ctx context.Context, at logPos, gtids *gtidSet, moved func()) error {
+func (s *shapeFinder) extend(ctx context.Context, at logPos, gtids *gtidSet, moved func()) error {
 	o := &s.outlook
 	if o.last == nil {
 		o.last, o.made = map[tableID]ahead{}, map[tableID]ahead{}
@@ -135,7 +142,7 @@ func (s *stream) extend(ctx context.Context, at logPos, gtids *gtidSet, moved fu
 }
 
 // notice notes a statement ahead if it changes what row events need to be read.
-func (s *stream) notice(ev *replication.QueryEvent, at logPos) {
+func (s *shapeFinder) notice(ev *replication.QueryEvent, at logPos) {
 	if string(ev.Query) == "BEGIN" {
 		return
 	}
@@ -200,7 +207,7 @@ func reshapes(n ast.StmtNode) bool {
 
 // baseline finds out what the tables are at the place to go on from, which it restores: by what is stored, else by the
 // server's catalogue. A first start chooses the place itself.
-func (s *stream) baseline(
+func (s *shapeFinder) baseline(
 	ctx context.Context, tc connectors.SourceContext, c *conn, p *position, first bool,
 ) (*position, error) {
 	if first {
@@ -260,7 +267,7 @@ func (s *stream) baseline(
 }
 
 // catalogue reads what the server says of the captured tables now.
-func (s *stream) catalogue(ctx context.Context, c *conn) (map[tableID]*catalogTable, error) {
+func (s *shapeFinder) catalogue(ctx context.Context, c *conn) (map[tableID]*catalogTable, error) {
 	known, err := c.allCatalogs(ctx, s.set.filter.decodes)
 	if err != nil || s.set.Shape.Stream {
 		return known, err
@@ -268,7 +275,7 @@ func (s *stream) catalogue(ctx context.Context, c *conn) (map[tableID]*catalogTa
 	return known, refuseVersioned(known)
 }
 
-func (s *stream) adoptTables(stored *shapes, known map[tableID]*catalogTable) {
+func (s *shapeFinder) adoptTables(stored *shapes, known map[tableID]*catalogTable) {
 	s.shapes, s.schema.stored, s.schema.tables = stored, stored, known
 }
 
@@ -278,7 +285,9 @@ const calmWithin = 30 * time.Second
 // begins finds a place in the log at which the columns of all captured tables are known. A statement may change a table
 // between that place and the look at the catalogue. The connector then begins at a later place, since nothing was
 // delivered yet, and looks again at the tables that have changed.
-func (s *stream) begins(ctx context.Context, tc connectors.SourceContext, c *conn, p *position) (*position, error) {
+func (s *shapeFinder) begins(
+	ctx context.Context, tc connectors.SourceContext, c *conn, p *position,
+) (*position, error) {
 	stored, _, err := loadShapes(ctx, s.set.Prefix, nil, tc.Offset)
 	if err != nil {
 		return nil, err
@@ -359,7 +368,7 @@ func refuseVersioned(known map[tableID]*catalogTable) error {
 
 // settle finds out what a table is at the place that the stream has reached, where the log's events do not tell it.
 // The server shows the table as it is now: it was that before, too, if no statement has changed it in between.
-func (s *stream) settle(ctx context.Context, id tableID) (*catalogTable, error) {
+func (s *shapeFinder) settle(ctx context.Context, id tableID) (*catalogTable, error) {
 	cat, err := s.schema.catalog(id)
 	if err != nil {
 		return nil, err

@@ -158,6 +158,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	}
 	st.watch = newWatcher(st)
 	t.stream = st
+	finder := &shapeFinder{stream: st}
 	run := t.Outlive(ctx)
 	st.schema = &schema{
 		implicitKeys: info.variables[implicitKeyVariable] != "",
@@ -181,14 +182,14 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 			defer c.close()
 			return c.catalog(run, id)
 		},
-		settle: func(id tableID) (*catalogTable, error) { return st.settle(run, id) },
+		settle: func(id tableID) (*catalogTable, error) { return finder.settle(run, id) },
 	}
 	st.tracker = tableTracker{
 		set: s, server: info, log: tc.Logger, schema: st.schema, watch: st.watch, setFindings: tc.SetFindings,
 		listed: map[tableID]bool{}, epochs: map[tableID]uint64{},
 	}
 	state := p.Stored // baseline may choose a later position
-	if p, err = st.baseline(ctx, tc, c, p, first); err != nil {
+	if p, err = finder.baseline(ctx, tc, c, p, first); err != nil {
 		return err
 	}
 	p.Stored = state

@@ -38,8 +38,6 @@ type stream struct {
 	shapes  *shapes
 	// isRewound is set by checkLogEnd, and ends the present connection.
 	isRewound bool
-	// outlook is what was read of the log ahead, where shapes did not know enough.
-	outlook outlook
 	// setFindings is TaskContext.SetFindings. Any goroutine may call it.
 	setFindings func(check string, findings ...connectors.Finding)
 	watch       *watcher
