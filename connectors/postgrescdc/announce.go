@@ -16,7 +16,7 @@ import (
 func handleOf(oid uint32) string { return strconv.FormatUint(uint64(oid), 10) }
 
 // announceTables turns table events on if the config asks for them.
-func (s *stream) announceTables(ctx context.Context, tc connectors.SourceContext) error {
+func (s *tableWatcher) announceTables(ctx context.Context, tc connectors.SourceContext) error {
 	if !s.set.TableEvents {
 		return nil
 	}
@@ -29,7 +29,7 @@ func (s *stream) announceTables(ctx context.Context, tc connectors.SourceContext
 }
 
 // refresh acts on all changes up to now that the log lacks.
-func (s *stream) refresh(ctx context.Context) error {
+func (s *tableWatcher) refresh(ctx context.Context) error {
 	v, err := s.checkTables(ctx, true)
 	if err != nil {
 		return err

@@ -519,7 +519,7 @@ func TestTablesOfOthers(t *testing.T) {
 				see("down")
 				create("up")
 				go func() {
-					if err := task.stream.catchUp(t.Context()); err != nil {
+					if err := task.watcher.catchUp(t.Context()); err != nil {
 						t.Error(err)
 					}
 				}()
@@ -622,7 +622,7 @@ func TestTableGoes(t *testing.T) {
 			}
 		}
 	})
-	err := while("DROP SCHEMA s CASCADE", func() error { return task.stream.catchUp(t.Context()) })
+	err := while("DROP SCHEMA s CASCADE", func() error { return task.watcher.catchUp(t.Context()) })
 	stop()
 	polls.Wait()
 	if !connectors.IsRetriable(err) {

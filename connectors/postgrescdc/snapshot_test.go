@@ -294,7 +294,7 @@ func TestTablesJoin(t *testing.T) {
 	run("CREATE TABLE y (LIKE a INCLUDING ALL)", "INSERT INTO y SELECT i, 's' FROM generate_series(0,699) i")
 	written := make(chan error, 1)
 	go func() {
-		err := task.stream.catchUp(t.Context()) // what its goroutine does from time to time
+		err := task.watcher.catchUp(t.Context()) // what its goroutine does from time to time
 		if err == nil {
 			_, err = db.ExecContext(t.Context(), "UPDATE y SET v='t' WHERE id<10; INSERT INTO y VALUES (1000,'new')")
 		}

@@ -103,8 +103,9 @@ func dialProblems(s *settings, err error) []configdef.Problem {
 // source is a task: a stream and a snapshot, on goroutines that end with Close.
 type source struct {
 	cdc.Task
-	stream *stream
-	read   chan lsn // has the place of the offset that says that nothing more is to be read, once it is durable
+	stream  *stream
+	watcher *tableWatcher
+	read    chan lsn // has the place of the offset that says that nothing more is to be read, once it is durable
 }
 
 var (
@@ -199,10 +200,10 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		set: s, log: tc.Logger, report: tc.Report, changed: tc.SchemaChanged, out: cdc.NewOutbox(),
 		batch: cdc.NewBatch(), epochs: map[tableID]uint64{},
 		server: now, ends: cdc.Ends{Whole: tc.Whole}, published: map[tableID]bool{}, findings: tc.SetFindings,
-		wake: make(chan struct{}, 1), doubt: make(chan struct{}, 1), surveys: make(chan *survey, 1),
+		wake: make(chan struct{}, 1), doubt: make(chan struct{}, 1),
 	}
 	st.probes.open(s)
-	t.stream = st
+	t.stream, t.watcher = st, &tableWatcher{stream: st, surveys: make(chan *survey, 1)}
 	st.stored.Store(&offset)
 	st.schema = &schema{set: s, envelope: s.EnvelopeOf(s.Envelope.Connector, tc.Task), lookup: st.lookup}
 	st.restore(p)
@@ -220,7 +221,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if err := st.snap.Share(ctx, tc, literal); err != nil {
 		return err
 	}
-	if err := st.announceTables(ctx, tc); err != nil {
+	if err := t.watcher.announceTables(ctx, tc); err != nil {
 		return err
 	}
 	return t.start(ctx, tc, c, p, before, joins)
@@ -274,7 +275,7 @@ func (t *source) start(
 	switch news := known != nil || joins || len(st.snap.Expected()) > 0; {
 	case news && s.SnapshotMode == cdc.InitialOnly: // it ends with what is there to be read
 		read = func(ctx context.Context) error {
-			if err := st.catchUp(ctx); err != nil {
+			if err := t.watcher.catchUp(ctx); err != nil {
 				return err
 			}
 			return st.snap.Run(ctx)
@@ -282,7 +283,9 @@ func (t *source) start(
 	case news:
 		signal(st.wake)
 	}
-	run := []func(context.Context) error{st.run, read, st.watchSlot, st.watchTables, st.adoptSurveys, st.probe}
+	run := []func(context.Context) error{
+		st.run, read, st.watchSlot, t.watcher.watchTables, t.watcher.adoptSurveys, st.probe,
+	}
 	if s.followsTables() && s.unpublishes(v.info.pub) {
 		if err := c.setGuard(ctx); err != nil {
 			tc.Logger.Warn("cannot set up the event trigger millrace_guard", "err", err)

@@ -9,7 +9,6 @@ import (
 	"runtime/debug"
 	"slices"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -59,16 +58,11 @@ type stream struct {
 	// surveyed counts the surveys, and partitions is known.partitions for them.
 	surveyed   atomic.Uint64
 	partitions atomic.Pointer[map[uint32]bool]
-	// wake asks for a survey, and surveys holds the latest one that is not adopted. Both have room for one.
-	wake    chan struct{}
-	surveys chan *survey
+	// wake asks for a survey. It has room for one.
+	wake chan struct{}
 	// doubt asks for a survey after the usual pause. It has room for one.
-	doubt  chan struct{}
-	probes probes
-	// reported has the findings of the last survey. checking guards it.
-	reported []connectors.Finding
-	// checking lets one goroutine at a time take a survey and change the publication.
-	checking  sync.Mutex
+	doubt     chan struct{}
+	probes    probes
 	polls     polls
 	preloaded preloaded
 	// oids are the numbers of the tables that the initial snapshot reads. Immutable.

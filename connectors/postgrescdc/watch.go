@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -77,10 +78,21 @@ func (s *stream) described() uint64 {
 	return s.snap.Version()
 }
 
+// tableWatcher takes surveys of the catalog, and lets the stream apply them.
+type tableWatcher struct {
+	*stream
+	// surveys holds the latest survey that is not adopted. It has room for one.
+	surveys chan *survey
+	// checking lets one goroutine at a time take a survey and change the publication.
+	checking sync.Mutex
+	// reported has the findings of the last survey. checking guards it.
+	reported []connectors.Finding
+}
+
 // watchTables takes surveys until ctx ends.
-func (s *stream) watchTables(ctx context.Context) error {
+func (s *tableWatcher) watchTables(ctx context.Context) error {
 	var took time.Duration
-	timer := surveyTimer{stream: s, loggedIn: time.Now()}
+	timer := surveyTimer{stream: s.stream, loggedIn: time.Now()}
 	for failures := 0; ; {
 		var v *survey
 		err := timer.await(ctx, max(watchTablesEvery, watchShare*took))
@@ -116,7 +128,7 @@ func (s *stream) watchTables(ctx context.Context) error {
 }
 
 // adoptSurveys applies surveys until ctx ends.
-func (s *stream) adoptSurveys(ctx context.Context) error {
+func (s *tableWatcher) adoptSurveys(ctx context.Context) error {
 	for {
 		select {
 		case v := <-s.surveys:
@@ -131,7 +143,7 @@ func (s *stream) adoptSurveys(ctx context.Context) error {
 }
 
 // catchUp takes one survey and applies it.
-func (s *stream) catchUp(ctx context.Context) error {
+func (s *tableWatcher) catchUp(ctx context.Context) error {
 	v, err := s.checkTables(ctx, true)
 	if stateOf(err) == stateDuplicate { // another session has published a table since the survey
 		v, err = s.checkTables(ctx, true)
@@ -144,7 +156,7 @@ func (s *stream) catchUp(ctx context.Context) error {
 
 // checkTables takes a survey and reports its findings. With publish, it first adds new tables to a publication that the
 // connector maintains.
-func (s *stream) checkTables(ctx context.Context, publish bool) (v *survey, err error) {
+func (s *tableWatcher) checkTables(ctx context.Context, publish bool) (v *survey, err error) {
 	s.checking.Lock()
 	defer s.checking.Unlock()
 	ping := func(ctx context.Context, c *conn) error { return c.exec(ctx, "SELECT 1") }
@@ -158,7 +170,7 @@ func (s *stream) checkTables(ctx context.Context, publish bool) (v *survey, err 
 	return v, err
 }
 
-func (s *stream) checkTablesOn(ctx context.Context, c *conn, publish bool) (*survey, error) {
+func (s *tableWatcher) checkTablesOn(ctx context.Context, c *conn, publish bool) (*survey, error) {
 	v, err := s.takeSurvey(ctx, c)
 	if err != nil || !publish || s.set.autocreate != "filtered" || len(v.problems) > 0 {
 		return v, err
@@ -193,7 +205,7 @@ func (s *stream) checkTablesOn(ctx context.Context, c *conn, publish bool) (*sur
 	return after, nil
 }
 
-func (s *stream) takeSurvey(ctx context.Context, c *conn) (*survey, error) {
+func (s *tableWatcher) takeSurvey(ctx context.Context, c *conn) (*survey, error) {
 	number, began := s.surveyed.Add(1), time.Now()
 	var known map[uint32]bool
 	if last := s.partitions.Load(); last != nil {
@@ -218,7 +230,7 @@ func (s *stream) takeSurvey(ctx context.Context, c *conn) (*survey, error) {
 
 // expect notes in the offset which tables are about to join, and waits until that is durable. Once the publication has
 // them, only this note tells the next task that their rows are still to be read (I2).
-func (s *stream) expect(ctx context.Context, tables []tableID) error {
+func (s *tableWatcher) expect(ctx context.Context, tables []tableID) error {
 	for first := true; ; first = false {
 		var err error
 		if derr := s.snap.Do(ctx, func() {

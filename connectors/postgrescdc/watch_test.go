@@ -89,14 +89,15 @@ func (r *replica) settle() {
 func (r *replica) trySettle() error {
 	ctx, cancel := testkit.Context(r.t, time.Minute)
 	defer cancel()
-	st := r.task.stream
+	st, watcher := r.task.stream, r.task.watcher
 	polling, stop := context.WithCancel(ctx)
 	var settleErr error
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		defer stop()
 		var text string
-		settleErr = errors.Join(r.db.QueryRowContext(ctx, "SELECT pg_current_wal_flush_lsn()").Scan(&text), st.catchUp(ctx))
+		err := r.db.QueryRowContext(ctx, "SELECT pg_current_wal_flush_lsn()").Scan(&text)
+		settleErr = errors.Join(err, watcher.catchUp(ctx))
 		end, _ := parseLSN(text)
 		for idle := false; !idle && settleErr == nil; time.Sleep(10 * time.Millisecond) {
 			settleErr = st.snap.Do(ctx, func() {
