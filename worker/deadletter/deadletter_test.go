@@ -1,6 +1,7 @@
 package deadletter
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,7 +13,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -61,7 +61,7 @@ func TestRetryForEver(t *testing.T) {
 		if err != nil || longest > r.MaxDelay {
 			t.Errorf("%v; the longest wait was %v", err, longest)
 		}
-		ctx, cancel := testkit.Context(t, time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err := r.Do(ctx, func() error { return connectors.Retriable(errors.New("away")) }); err == nil {
 			t.Error("no error at the end")

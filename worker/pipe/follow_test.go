@@ -15,7 +15,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/runner"
@@ -250,7 +249,7 @@ func TestSwitch(t *testing.T) {
 					b.in[i].Offset = offset
 				}
 				p.submit(b, 0)
-				limit, cancel := testkit.Context(t, 10*time.Second)
+				limit, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()
 				for _, b := range append(all, b) {
 					if err := p.wait(limit, b); err != nil {

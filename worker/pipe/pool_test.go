@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -348,7 +347,7 @@ func TestWorkDuringStart(t *testing.T) {
 		s.rescale(scale)
 		began, b := time.Now(), input(1, someKey)
 		s.submit(b, 0)
-		limit, cancel := testkit.Context(t, time.Minute)
+		limit, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err := s.wait(limit, b); err != nil || time.Since(began) > time.Second {
 			t.Errorf("%v after %v", err, time.Since(began))

@@ -1,6 +1,7 @@
 package archtest
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -19,7 +20,8 @@ func TestLongTimeoutsOfTestsAllowForSlowMachines(t *testing.T) {
 		if err != nil && !os.IsNotExist(err) { // git also lists deleted files
 			t.Fatal(err)
 		}
-		if found := fixed.Find(source); found != nil {
+		hasFakeTime := bytes.Contains(source, []byte(`"testing/synctest"`))
+		if found := fixed.Find(source); found != nil && !hasFakeTime {
 			t.Errorf("%s: use testkit.Context instead of %s", name, found)
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api/fault"
-	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 const (
@@ -274,7 +273,7 @@ func TestUnknownTicketIsRefused(t *testing.T) {
 func TestWorkerLeavesSilentLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, far := net.Pipe()
-		ctx, cancel := testkit.Context(t, time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		Serve(ctx, far, discard, func(context.Context, *Link) {})
 		if ctx.Err() != nil {
@@ -298,7 +297,7 @@ func TestCallResults(t *testing.T) {
 			t.Errorf("a failed call has returned %q, %v", out, err)
 		}
 		w.work = func(ctx context.Context, _ *Link, _ string) (string, error) { <-ctx.Done(); return "part", ctx.Err() }
-		ctx, cancel := testkit.Context(t, 5*time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		if out, err := testWork.Call(ctx, l, None{}); out != "part" || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a cancelled call has returned %q, %v", out, err)
