@@ -47,7 +47,7 @@ type registrar struct {
 	entered bool
 	// peersSeen means that the node has checked whether its peers belong to another cluster.
 	peersSeen bool
-	// unusedTold means that the log says that the cluster does not use this node's embedded broker.
+	// unusedTold means that the node has reported that the cluster does not use its embedded broker.
 	unusedTold bool
 }
 

@@ -93,10 +93,10 @@ func suggestName(name string, existing []string) string {
 	return ""
 }
 
-// hidingCheck finds the lists of columns to hide at one point of the rows' way, and checks their names.
+// hidingCheck checks the names in the lists of columns to hide of a source, step or target.
 type hidingCheck struct {
 	*planRun
-	// rows has the columns of each table at that point, or nil if they are unknown.
+	// rows has the columns that this part gets from each table, or nil if they are unknown.
 	rows [][]mapping.Column
 }
 

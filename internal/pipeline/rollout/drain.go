@@ -22,7 +22,7 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
-// drainer lets the changes on their way arrive before an edit replaces connectors, or refuses the edit.
+// drainer waits for undelivered changes before an edit replaces connectors, or refuses the edit.
 type drainer struct {
 	cluster stored.Cluster
 	live    *live.Pipelines
