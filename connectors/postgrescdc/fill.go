@@ -47,7 +47,7 @@ func (f *filler) close() {
 func (f *filler) full() bool { return len(f.rows) >= max(f.most, 16) }
 
 // lacking notes the records, from the given one on, whose row lacks values that have to be filled in.
-func (s *stream) lacking(sh *shape, row record.Row, from int) {
+func (f *filler) lacking(s *stream, sh *shape, row record.Row, from int) {
 	if s.muted || len(sh.table.Key) == 0 || !slices.ContainsFunc(row, func(d record.Datum) bool { return d.Kind == record.KindAbsent }) {
 		return
 	}
@@ -68,15 +68,14 @@ func (s *stream) lacking(sh *shape, row record.Row, from int) {
 	reading := s.set.readsToast || sh.computed > 0 || s.snap.Reading(sh.id)
 	for i := from; i < len(s.batch.Records); i++ {
 		if c, ok := s.batch.Records[i].Value.(*record.ChangeEvent); ok && c != nil && c.After != nil && (reading || c.Op == record.OpCreate) {
-			s.filler.rows = append(s.filler.rows, lack{sh, row, strings.Join(key, ","), i, c.Op == record.OpCreate})
+			f.rows = append(f.rows, lack{sh, row, strings.Join(key, ","), i, c.Op == record.OpCreate})
 		}
 	}
 }
 
 // fill completes the rows of the batch. Of those that are gone or have another key by now, updates are left out: what became of them comes in the log. Creates stay, for updates
 // may follow that lack the values, too, and sinks take them for a row that is there.
-func (s *stream) fill(ctx context.Context) error {
-	f := &s.filler
+func (f *filler) fill(ctx context.Context, s *stream) error {
 	if len(f.rows) == 0 {
 		return nil
 	}
@@ -86,7 +85,7 @@ func (s *stream) fill(ctx context.Context) error {
 	}
 	size, gone := s.batch.Size, map[int]bool{}
 	for sh, rows := range byTable {
-		found, err := s.fillTable(ctx, sh, rows)
+		found, err := f.fillTable(ctx, s, sh, rows)
 		if s.set.TableEvents && s.set.ReadsNew() && isOutdated(err) {
 			f.close()
 			s.snap.Reload(sh.id, "has changed before Millrace could read values that the log lacks")
@@ -173,7 +172,9 @@ func (sh *shape) forgo(row record.Row, b *cdc.Batch) error {
 }
 
 // fillTable completes rows of one table, and returns the keys of those that are there.
-func (s *stream) fillTable(ctx context.Context, sh *shape, rows []lack) (found map[string]bool, err error) {
+func (f *filler) fillTable(
+	ctx context.Context, s *stream, sh *shape, rows []lack,
+) (found map[string]bool, err error) {
 	var keys, compared, names, wanted []string
 	var missing []*column
 	for i := range sh.columns {
@@ -198,16 +199,17 @@ func (s *stream) fillTable(ctx context.Context, sh *shape, rows []lack) (found m
 		strings.Join(append(slices.Clone(keys), names...), ","), sh.from,
 		strings.Join(compared, ","), strings.Join(wanted, ","))
 	sql = sh.keys.setPath + sql
-	if s.filler.c == nil {
-		if s.filler.c, err = s.set.dial(ctx); err != nil {
+	if f.c == nil {
+		if f.c, err = s.set.dial(ctx); err != nil {
 			return nil, err
 		}
 	}
 	for {
 		visible := true
 		found = map[string]bool{}
-		err := s.filler.c.stream(ctx, sql, func(vals [][]byte) error {
-			if s.filler.seen != s.txn.xid { // a commit that waits for a synchronous standby is in the log before it is to be seen
+		err := f.c.stream(ctx, sql, func(vals [][]byte) error {
+			// A commit that waits for a synchronous standby is in the log before it is visible.
+			if f.seen != s.txn.xid {
 				v, err := parseVisibility(string(vals[0]))
 				if err != nil {
 					return err
@@ -223,13 +225,13 @@ func (s *stream) fillTable(ctx context.Context, sh *shape, rows []lack) (found m
 			}
 			name := strings.Join(key, ",")
 			found[name] = true
-			return s.fillRows(missing, vals[1+len(keys):], byKey[name])
+			return fillRows(s.batch, missing, vals[1+len(keys):], byKey[name])
 		})
 		if err != nil {
 			return nil, changed(err)
 		}
 		if visible {
-			s.filler.seen = s.txn.xid
+			f.seen = s.txn.xid
 			return found, nil
 		}
 		select {
@@ -240,16 +242,16 @@ func (s *stream) fillTable(ctx context.Context, sh *shape, rows []lack) (found m
 	}
 }
 
-func (s *stream) fillRows(missing []*column, vals [][]byte, rows []record.Row) error {
+func fillRows(batch *cdc.Batch, missing []*column, vals [][]byte, rows []record.Row) error {
 	for i, c := range missing {
-		d := c.null(s.batch)
+		d := c.null(batch)
 		if vals[i] != nil {
 			var err error
-			if d, err = c.datum(vals[i], s.batch); err != nil {
+			if d, err = c.datum(vals[i], batch); err != nil {
 				return fmt.Errorf("%w: %w", snapshot.ErrChanged, err)
 			}
 		}
-		s.batch.Size += len(d.B)
+		batch.Size += len(d.B)
 		for _, row := range rows {
 			if row[c.out].Kind == record.KindAbsent {
 				row[c.out] = d

@@ -74,10 +74,10 @@ func (s *stream) emitChange(kind byte) error {
 	switch kind {
 	case 'I':
 		s.emitRow(sh, record.OpCreate, nil, after, &src)
-		s.lacking(sh, after, from) // an update that made the row meet the publication's condition
+		s.filler.lacking(s, sh, after, from) // an update that made the row meet the publication's condition
 	case 'U':
 		s.emitRow(sh, record.OpUpdate, before, after, &src)
-		s.lacking(sh, after, from)
+		s.filler.lacking(s, sh, after, from)
 	default:
 		if m.old == nil && !m.whole {
 			return fmt.Errorf("a delete of table %s lacks the old row, because its replica identity is NOTHING; run ALTER TABLE %s REPLICA IDENTITY DEFAULT", sh.id, sh.id.quoted())

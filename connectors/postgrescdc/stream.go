@@ -305,7 +305,7 @@ func (s *stream) beat(ctx context.Context) error {
 
 // flush hands the batch on. Without records it does so only when asked to and when the position is new.
 func (s *stream) Flush(ctx context.Context, evenEmpty bool) error {
-	if err := s.fill(ctx); err != nil {
+	if err := s.filler.fill(ctx, s); err != nil {
 		return err
 	}
 	if len(s.batch.Records) == 0 && !evenEmpty {
