@@ -105,8 +105,8 @@ func Open(ctx context.Context, cat catalog.Catalog, ident table.Identifier, opts
 	if _, err := t.fs(context.WithoutCancel(ctx)); err != nil {
 		return nil, fmt.Errorf("cannot open the store of table %s: %w", t.name, err)
 	}
-	t.upkeep = maintainer{Table: t, commits: commitsSinceCompaction(t.tbl.Metadata())}
-	t.upkeep.life, t.upkeep.end = context.WithCancel(context.WithoutCancel(ctx))
+	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	t.upkeep = maintainer{Table: t, commits: commitsSinceCompaction(t.tbl.Metadata()), life: life, end: end}
 	return t, nil
 }
 
