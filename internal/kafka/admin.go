@@ -113,7 +113,7 @@ func repeat[T any](ctx context.Context, a *Admin, atLeast time.Duration, call fu
 
 // Partitions returns how many partitions a topic has, ErrUnknownTopic when it does not exist. It asks the brokers each time.
 func (a *Admin) Partitions(ctx context.Context, topic string) (int32, error) {
-	return within(ctx, a, func() (int32, error) {
+	count := func() (int32, error) {
 		if err := a.client.RefreshMetadata(topic); err != nil {
 			return 0, onTopic.needs("Describe", topic, err)
 		}
@@ -127,7 +127,8 @@ func (a *Admin) Partitions(ctx context.Context, topic string) (int32, error) {
 			}
 		}
 		return int32(len(list)), nil
-	})
+	}
+	return whileSpreading(ctx, a, []string{topic}, func() (int32, error) { return within(ctx, a, count) })
 }
 
 // GrowTopic gives a topic as many partitions, unless it has them, and waits until they have leaders.
@@ -204,7 +205,8 @@ func (a *Admin) Refresh(ctx context.Context, topics ...string) error {
 	if len(topics) == 0 {
 		return nil
 	}
-	_, err := within(ctx, a, func() (struct{}, error) { return struct{}{}, a.client.RefreshMetadata(topics...) })
+	refresh := func() (struct{}, error) { return struct{}{}, a.client.RefreshMetadata(topics...) }
+	_, err := whileSpreading(ctx, a, topics, func() (struct{}, error) { return within(ctx, a, refresh) })
 	return err
 }
 

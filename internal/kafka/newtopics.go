@@ -17,21 +17,30 @@ import (
 // spreadLimit bounds the wait for all brokers to know a new topic.
 const spreadLimit = 5 * time.Second
 
-// knownBy reports whether some and whether all brokers that answer know a topic.
-func (a *Admin) knownBy(ctx context.Context, topic string) (some, all bool) {
+// knownBy reports whether each of the topics is known to some, and to all, of the brokers that answer.
+func (a *Admin) knownBy(ctx context.Context, topics ...string) (some, all bool) {
 	ctx, cancel := context.WithTimeout(ctx, spreadLimit)
 	defer cancel()
-	answers, _ := inTurn(ctx, a, func() (answers []bool, _ error) {
+	answers, _ := inTurn(ctx, a, func() (answers []*sarama.TopicMetadata, _ error) {
 		for _, b := range a.client.Brokers() {
 			_ = b.Open(a.client.Config()) // no error when it is open
-			resp, err := a.client.awake(b).GetMetadata(sarama.NewMetadataRequest(a.client.Config().Version, []string{topic}))
-			if err == nil && len(resp.Topics) == 1 {
-				answers = append(answers, resp.Topics[0].Err != sarama.ErrUnknownTopicOrPartition)
+			resp, err := a.client.awake(b).GetMetadata(sarama.NewMetadataRequest(a.client.Config().Version, topics))
+			if err == nil {
+				answers = append(answers, resp.Topics...)
 			}
 		}
 		return answers, nil
 	})
-	return slices.Contains(answers, true), !slices.Contains(answers, false)
+	known := map[string]bool{}
+	all = true
+	for _, answer := range answers {
+		if answer.Err == sarama.ErrUnknownTopicOrPartition {
+			all = false
+		} else {
+			known[answer.Name] = true
+		}
+	}
+	return !slices.ContainsFunc(topics, func(topic string) bool { return !known[topic] }), all
 }
 
 // awaitSpread returns when all brokers know a new topic, or after spreadLimit.
@@ -44,15 +53,20 @@ func (a *Admin) awaitSpread(ctx context.Context, topic string) {
 	}
 }
 
-// aboutTopic repeats a call for which one broker lacks a topic that another one knows.
+// aboutTopic is settled for a call about a topic that may be new.
 func aboutTopic[T any](ctx context.Context, a *Admin, topic string, call func() (T, error)) (T, error) {
+	return whileSpreading(ctx, a, []string{topic}, func() (T, error) { return settled(ctx, a, call) })
+}
+
+// whileSpreading repeats a call for which one broker lacks a topic that another one knows.
+func whileSpreading[T any](ctx context.Context, a *Admin, topics []string, call func() (T, error)) (T, error) {
 	began := time.Now()
 	for {
-		v, err := settled(ctx, a, call)
+		v, err := call()
 		if !errors.Is(err, ErrUnknownTopic) || !a.client.dialer.membership.hasSeveral() || time.Since(began) > spreadLimit {
 			return v, err
 		}
-		if some, _ := a.knownBy(ctx, topic); !some || backoff.Sleep(ctx, retryPause) != nil {
+		if some, _ := a.knownBy(ctx, topics...); !some || backoff.Sleep(ctx, retryPause) != nil {
 			return v, err
 		}
 	}
