@@ -17,7 +17,8 @@ import (
 // spreadLimit bounds the wait for all brokers to know a new topic.
 const spreadLimit = 5 * time.Second
 
-// knownBy reports whether each of the topics is known to some, and to all, of the brokers that answer.
+// knownBy asks each broker about topics, and ignores the brokers that do not answer. some means that
+// each topic is known to at least one broker, and all that no broker lacks any of them.
 func (a *Admin) knownBy(ctx context.Context, topics ...string) (some, all bool) {
 	ctx, cancel := context.WithTimeout(ctx, spreadLimit)
 	defer cancel()
@@ -53,12 +54,14 @@ func (a *Admin) awaitSpread(ctx context.Context, topic string) {
 	}
 }
 
-// aboutTopic is settled for a call about a topic that may be new.
+// aboutTopic runs a call about one topic. It retries while the topic has no leader, or while a broker
+// does not know it yet.
 func aboutTopic[T any](ctx context.Context, a *Admin, topic string, call func() (T, error)) (T, error) {
 	return whileSpreading(ctx, a, []string{topic}, func() (T, error) { return settled(ctx, a, call) })
 }
 
-// whileSpreading repeats a call for which one broker lacks a topic that another one knows.
+// whileSpreading repeats a call that fails with ErrUnknownTopic although other brokers know the topics.
+// It returns that error after spreadLimit.
 func whileSpreading[T any](ctx context.Context, a *Admin, topics []string, call func() (T, error)) (T, error) {
 	began := time.Now()
 	for {
