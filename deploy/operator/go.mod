@@ -5,7 +5,7 @@ go 1.27.3
 replace github.com/millrace/millrace => ../..
 
 require (
-	github.com/fluxcd/cli-utils v1.5.0
+	github.com/fluxcd/cli-utils v1.5.1
 	github.com/go-logr/logr v1.4.4
 	github.com/millrace/millrace v0.0.0
 	github.com/yuin/gopher-lua v1.1.2
