@@ -5,18 +5,16 @@
 package registry
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
-	"strings"
 	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/network/httpclient"
@@ -42,10 +40,17 @@ type Options struct {
 type Client struct {
 	opts Options
 
-	mu   sync.Mutex   // guards: http, ids, byID
-	http *http.Client // nil: the next request reads the stores of TLS
-	ids  map[subject]int
-	byID map[int]Schema
+	mu    sync.Mutex // guards: nodes, ids, byID
+	nodes []node     // nil: the next request reads the stores of TLS
+	ids   map[subject]int
+	byID  map[int]Schema
+}
+
+// node is one address of the registry. Each has a client of its own, because the library would try
+// the next address only after a network error, and not if a node responds that it is not ready.
+type node struct {
+	host   string
+	client *sr.Client
 }
 
 // subject is a schema under its subject.
@@ -57,79 +62,64 @@ type subject struct {
 // cacheMax bounds what is remembered (I8).
 const cacheMax = 1000
 
-// answerMax bounds an answer of the registry.
-const answerMax = 8 << 20
+// unspecified lets the registry choose a new schema's id and version, or return the latest version.
+const unspecified = -1
 
 // New makes a client; it asks nothing yet.
 func New(o Options) *Client {
 	return &Client{opts: o, ids: map[subject]int{}, byID: map[int]Schema{}}
 }
 
-// Error is the registry's refusal. Code is its own, of which the first three digits are the status.
-type Error struct {
-	Code    int    `json:"error_code"`
-	Message string `json:"message"`
-}
-
-func (e *Error) Error() string {
-	return fmt.Sprintf("the schema registry responds: %s (%d)", e.Message, e.Code)
-}
-
-type wireSchema struct {
-	Schema string `json:"schema"`
-	// Type is left out for Avro, as old registries demand.
-	Type string `json:"schemaType,omitempty"`
-	ID   int    `json:"id,omitempty"`
-	Refs []any  `json:"references,omitempty"`
-}
-
-func wireOf(s Schema) wireSchema {
-	w := wireSchema{Schema: s.Text, Type: s.Type}
-	if w.Type == "AVRO" {
-		w.Type = ""
-	}
-	return w
-}
-
 // Register returns the id of a schema under a subject, and registers it where it is new.
 func (c *Client) Register(ctx context.Context, name string, s Schema) (int, error) {
-	return c.id(ctx, name, s, "/subjects/"+url.PathEscape(name)+"/versions")
+	return c.id(subject{name, s}, func(client *sr.Client, s sr.Schema) (int, error) {
+		return client.RegisterSchema(ctx, name, s, unspecified, unspecified)
+	})
 }
 
 // Lookup returns the id of a schema that must be registered already.
 func (c *Client) Lookup(ctx context.Context, name string, s Schema) (int, error) {
-	return c.id(ctx, name, s, "/subjects/"+url.PathEscape(name))
+	return c.id(subject{name, s}, func(client *sr.Client, s sr.Schema) (int, error) {
+		found, err := client.LookupSchema(ctx, name, s)
+		return found.ID, err
+	})
 }
 
-func (c *Client) id(ctx context.Context, name string, s Schema, path string) (int, error) {
-	k := subject{name, s}
+// id returns a schema's id from the cache, or else from the request.
+func (c *Client) id(k subject, request func(*sr.Client, sr.Schema) (int, error)) (int, error) {
 	c.mu.Lock()
 	id, ok := c.ids[k]
 	c.mu.Unlock()
 	if ok {
 		return id, nil
 	}
-	var out wireSchema
-	if err := c.do(ctx, http.MethodPost, path, wireOf(s), &out); err != nil {
-		return 0, fmt.Errorf("subject %s: %w", name, err)
+	s := sr.Schema{Schema: k.Text}
+	if err := s.Type.UnmarshalText([]byte(k.Type)); err != nil {
+		return 0, err
+	}
+	id, err := ask(c, func(client *sr.Client) (int, error) { return request(client, s) })
+	if err != nil {
+		return 0, fmt.Errorf("subject %s: %w", k.name, err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.ids) >= cacheMax {
 		clear(c.ids)
 	}
-	c.ids[k] = out.ID
-	return out.ID, nil
+	c.ids[k] = id
+	return id, nil
 }
 
 // Latest returns the newest schema of a subject with its id. It is not remembered.
 func (c *Client) Latest(ctx context.Context, name string) (int, Schema, error) {
-	var out wireSchema
-	if err := c.do(ctx, http.MethodGet, "/subjects/"+url.PathEscape(name)+"/versions/latest", nil, &out); err != nil {
+	found, err := ask(c, func(client *sr.Client) (sr.SubjectSchema, error) {
+		return client.SchemaByVersion(ctx, name, unspecified)
+	})
+	if err != nil {
 		return 0, Schema{}, fmt.Errorf("subject %s: %w", name, err)
 	}
-	s, err := out.schema()
-	return out.ID, s, err
+	s, err := schemaOf(found.Schema)
+	return found.ID, s, err
 }
 
 // Get returns the schema of an id.
@@ -140,11 +130,10 @@ func (c *Client) Get(ctx context.Context, id int) (Schema, error) {
 	if ok {
 		return s, nil
 	}
-	var out wireSchema
-	if err := c.do(ctx, http.MethodGet, fmt.Sprintf("/schemas/ids/%d", id), nil, &out); err != nil {
-		return s, fmt.Errorf("schema %d: %w", id, err)
+	found, err := ask(c, func(client *sr.Client) (sr.Schema, error) { return client.SchemaByID(ctx, id) })
+	if err == nil {
+		s, err = schemaOf(found)
 	}
-	s, err := out.schema()
 	if err != nil {
 		return s, fmt.Errorf("schema %d: %w", id, err)
 	}
@@ -157,119 +146,109 @@ func (c *Client) Get(ctx context.Context, id int) (Schema, error) {
 	return s, nil
 }
 
-func (w wireSchema) schema() (Schema, error) {
-	if len(w.Refs) > 0 {
+func schemaOf(s sr.Schema) (Schema, error) {
+	if len(s.References) > 0 {
 		return Schema{}, errors.New("it refers to other schemas of the registry, which is not supported")
 	}
-	if w.Type == "" {
-		w.Type = "AVRO"
-	}
-	return Schema{w.Type, w.Schema}, nil
+	return Schema{s.Type.String(), s.Schema}, nil
 }
 
-// do asks the nodes in turn until one answers.
-func (c *Client) do(ctx context.Context, method, path string, body, out any) error {
-	var payload []byte
-	if body != nil {
-		var err error
-		if payload, err = json.Marshal(body); err != nil {
-			return err
-		}
+// ask sends a request to the nodes in turn until one answers.
+func ask[T any](c *Client, request func(*sr.Client) (T, error)) (out T, err error) {
+	nodes, err := c.connect()
+	if err != nil {
+		return out, connectors.Retriable(err)
 	}
-	var last error
-	for _, base := range c.opts.URLs {
-		err := c.ask(ctx, method, base, path, payload, out)
+	for _, n := range nodes {
+		out, err = request(n.client)
+		if err == nil {
+			break
+		}
+		if _, ok := errors.AsType[*url.Error](err); ok {
+			c.reset() // the certificates may have been renewed
+		}
+		err = explain(n.host, err)
 		if !connectors.IsRetriable(err) {
-			return err
+			break
 		}
-		last = err
 	}
-	return last
+	return out, err
 }
 
-// client returns the HTTP client, and creates it if there is none.
-func (c *Client) client() (*http.Client, error) {
+// connect returns the clients of the nodes, and creates them if there are none.
+func (c *Client) connect() (nodes []node, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.http != nil {
-		return c.http, nil
+	if c.nodes != nil {
+		return c.nodes, nil
 	}
 	var options httpclient.Options
 	if c.opts.TLS != (TLS{}) {
-		config, err := c.opts.TLS.config()
+		if options.TLS, err = c.opts.TLS.config(); err != nil {
+			return nil, err
+		}
+	}
+	shared := sr.HTTPClient(httpclient.New(10*time.Second, options))
+	for _, address := range c.opts.URLs {
+		u, err := url.Parse(address)
+		if err != nil {
+			return nil, errors.New("the registry's address is not a URL") // err quotes the password
+		}
+		user, password := c.opts.User, c.opts.Password
+		if u.User != nil {
+			user = u.User.Username()
+			password, _ = u.User.Password()
+			u.User = nil // errors quote the URL, and the user may be an API key
+		}
+		opts := []sr.ClientOpt{shared, sr.URLs(u.String())}
+		if user != "" {
+			opts = append(opts, sr.BasicAuth(user, password))
+		}
+		client, err := sr.NewClient(opts...)
 		if err != nil {
 			return nil, err
 		}
-		options.TLS = config
+		nodes = append(nodes, node{u.Host, client})
 	}
-	c.http = httpclient.New(10*time.Second, options)
-	return c.http, nil
+	c.nodes = nodes
+	return nodes, nil
 }
 
 func (c *Client) reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.http = nil
+	c.nodes = nil
 }
 
-func (c *Client) ask(ctx context.Context, method, base, path string, payload []byte, out any) error {
-	u, err := url.Parse(base)
-	if err != nil {
-		return errors.New("the registry's address is not a URL")
+// explain adds the fix to an error of the library. Only the registry's own verdict on a schema is
+// not retriable.
+func explain(host string, err error) error {
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return connectors.Retriable(fmt.Errorf("the schema registry at %s has an untrusted certificate: "+
+			"set schema.registry.ssl.truststore.location: %w", host, err))
 	}
-	user, password := c.opts.User, c.opts.Password
-	if u.User != nil {
-		user = u.User.Username()
-		password, _ = u.User.Password()
-		u.User = nil
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		return connectors.Retriable(fmt.Errorf("the schema registry at %s does not answer: %w", host, e))
 	}
-	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(u.String(), "/")+path, bytes.NewReader(payload))
-	if err != nil {
-		return err
+	e, ok := errors.AsType[*sr.ResponseError](err)
+	if !ok {
+		return connectors.Retriable(fmt.Errorf("cannot read the response of %s as that of a schema registry: "+
+			"check schema.registry.url: %w", host, err))
 	}
-	req.Header.Set("Accept", "application/vnd.schemaregistry.v1+json, application/json")
-	if payload != nil {
-		req.Header.Set("Content-Type", "application/vnd.schemaregistry.v1+json")
+	// The library's own text would be the whole page of a proxy.
+	status, message, code := e.StatusCode, e.Message, e.ErrorCode
+	if code == 0 {
+		message, code = http.StatusText(status), status
 	}
-	if user != "" {
-		req.SetBasicAuth(user, password)
-	}
-	client, err := c.client()
-	if err != nil {
-		return connectors.Retriable(err)
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		c.reset() // the certificates may have been renewed
-		if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-			return connectors.Retriable(fmt.Errorf("the schema registry at %s has an untrusted certificate: "+
-				"set schema.registry.ssl.truststore.location: %w", u.Host, err))
-		}
-		return connectors.Retriable(fmt.Errorf("the schema registry at %s does not answer: %w", u.Host, err))
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(resp.Body, answerMax))
-	if err != nil {
-		return connectors.Retriable(fmt.Errorf("the schema registry at %s: %w", u.Host, err))
-	}
-	if resp.StatusCode/100 == 2 {
-		if err := json.Unmarshal(b, out); err != nil {
-			return connectors.Retriable(fmt.Errorf("the server at %s is not a schema registry: check schema.registry.url: %w", u.Host, err))
-		}
-		return nil
-	}
-	e := &Error{}
-	known := json.Unmarshal(b, e) == nil && e.Code != 0
-	if !known {
-		e = &Error{Code: resp.StatusCode, Message: http.StatusText(resp.StatusCode)}
-	}
+	err = fmt.Errorf("the schema registry responds: %s (%d)", message, code)
 	switch {
-	case resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden:
-		return connectors.Retriable(fmt.Errorf("%w: check basic.auth.user.info", e))
-	case resp.StatusCode >= 500 || resp.StatusCode == http.StatusTooManyRequests:
-		return connectors.Retriable(e)
-	case !known:
-		return connectors.Retriable(fmt.Errorf("the response %s of %s is not from a schema registry: check schema.registry.url", resp.Status, u.Host))
+	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+		return connectors.Retriable(fmt.Errorf("%w: check basic.auth.user.info", err))
+	case status >= http.StatusInternalServerError || status == http.StatusTooManyRequests:
+		return connectors.Retriable(err)
+	case e.ErrorCode == 0:
+		return connectors.Retriable(fmt.Errorf("the response %d %s of %s is not from a schema registry: "+
+			"check schema.registry.url", status, message, host))
 	}
-	return e
+	return err
 }

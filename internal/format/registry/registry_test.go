@@ -1,7 +1,6 @@
 package registry
 
 import (
-	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -43,9 +42,31 @@ func TestWhoIsToBlame(t *testing.T) {
 			if err == nil || connectors.IsRetriable(err) == c.record || !strings.Contains(err.Error(), c.says) || c.doesnt != "" && strings.Contains(err.Error(), c.doesnt) {
 				t.Errorf("%s: retriable %t: %v", name, connectors.IsRetriable(err), err)
 			}
-			if _, known := errors.AsType[*Error](err); c.record && !known {
-				t.Errorf("%s: a %T", name, err)
-			}
 		}
+	}
+}
+
+// A node that is not ready passes the request on to the next. The library does so only after a
+// network error.
+func TestNextNodeAnswers(t *testing.T) {
+	t.Parallel()
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if user, password, _ := r.BasicAuth(); user != "key" || password != "hush" {
+			w.WriteHeader(http.StatusUnauthorized)
+		} else if r.URL.EscapedPath() != "/ready/subjects/shop%2Forders/versions" {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		_, _ = io.WriteString(w, `{"id":7}`)
+	}))
+	base := "http://key:hush@" + s.Listener.Addr().String()
+	client := New(Options{URLs: []string{base + "/starting", base + "/ready/"}, User: "other"})
+	id, err := client.Register(t.Context(), "shop/orders", Schema{Type: "AVRO", Text: `"string"`})
+	if id != 7 || err != nil {
+		t.Errorf("got the id %d: %v", id, err)
+	}
+	s.Close()
+	_, err = client.Get(t.Context(), id)
+	if !connectors.IsRetriable(err) || strings.Contains(err.Error(), "key") || strings.Contains(err.Error(), "hush") {
+		t.Errorf("without a registry: %v", err)
 	}
 }
