@@ -1,8 +1,6 @@
 package vault
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,11 +8,12 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/vault/api"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -41,39 +40,61 @@ func Register(v configdef.Values) error {
 	if err != nil {
 		return fault.New(fault.Invalid, "setting %s: %v", config.VaultCA, err)
 	}
-	c := &client{
-		address: strings.TrimRight(v.String(config.VaultAddress), "/"),
-		token:   v.String(config.VaultToken), namespace: v.String(config.VaultNamespace),
-		http:    httpclient.New(5*time.Second, httpclient.Options{TLS: authorities.Client()}),
-		secrets: map[string]*secret{},
+	c, err := newClient(v.String(config.VaultAddress),
+		httpclient.New(5*time.Second, httpclient.Options{TLS: authorities.Client()}))
+	if err != nil {
+		return err
 	}
+	c.token, c.namespace = v.String(config.VaultToken), v.String(config.VaultNamespace)
 	config.RegisterLeasing("vault", c.get)
 	return nil
 }
 
 type client struct {
+	api *api.Client
 	// token may be a reference, which is resolved for each request.
-	address, token, namespace string
-	http                      *http.Client
+	token, namespace string
 
 	mu      sync.Mutex // guards: secrets
 	secrets map[string]*secret
 }
 
-type response struct {
-	LeaseID   string         `json:"lease_id"`
-	Seconds   int64          `json:"lease_duration"`
-	Renewable bool           `json:"renewable"`
-	Data      map[string]any `json:"data"`
-	Errors    []string       `json:"errors"`
+func newClient(address string, transport *http.Client) (*client, error) {
+	// Unlike api.DefaultConfig, this config takes nothing from the environment. It also has no
+	// retries: get repeats a failed read, and each read of a role creates a user.
+	library, err := api.NewClient(&api.Config{Address: address, HttpClient: transport, DisableRedirects: true})
+	if err != nil {
+		// The library parses its variables even if it does not use them.
+		return nil, fault.New(fault.Invalid, "a variable VAULT_* is invalid; Millrace needs none, so unset it: %v", err)
+	}
+	library.ClearToken()
+	return &client{api: library, secrets: map[string]*secret{}}, nil
 }
 
-func (r response) lifetime() time.Duration { return time.Duration(r.Seconds) * time.Second }
+// withToken returns the library's client for one token. It replaces the headers that the library
+// takes from VAULT_NAMESPACE, VAULT_HEADERS and VAULT_WRAP_TTL, which are meant for other programs.
+func (c *client) withToken(token string) *api.Client {
+	return c.api.WithRequestCallbacks(func(r *api.Request) {
+		r.WrapTTL = ""
+		r.Headers = http.Header{api.RequestHeaderName: {"true"}, api.NamespaceHeaderName: {c.namespace}}
+		if token != "" { // otherwise a Vault proxy adds its own
+			// After a redirect to another host, net/http drops this header, but not X-Vault-Token.
+			r.Headers.Set("Authorization", "Bearer "+token)
+		}
+	})
+}
+
+func lifetime(s *api.Secret) time.Duration {
+	if s == nil {
+		return 0
+	}
+	return time.Duration(s.LeaseDuration) * time.Second
+}
 
 // secret is the latest read of a path.
 type secret struct {
 	mu sync.Mutex // guards: the rest
-	response
+	api.Secret
 	// token has read the secret. Vault revokes a lease together with its token.
 	token         string
 	expires, next time.Time
@@ -105,7 +126,7 @@ func (c *client) get(path, key string) (string, time.Duration, error) {
 		if s.err = c.refresh(path, s); s.err != nil {
 			wait = retryEvery
 		} else if s.LeaseID != "" {
-			wait = min(wait, s.lifetime()/3)
+			wait = min(wait, lifetime(&s.Secret)/3)
 		}
 		s.next = time.Now().Add(wait)
 	}
@@ -133,65 +154,68 @@ func (c *client) refresh(path string, s *secret) error {
 		return connectors.Retriable(configdef.AsError(problems))
 	}
 	token, began := resolved[config.VaultToken], time.Now()
+	vault := c.withToken(token)
 	// Vault refuses this for tokens that need no renewal.
-	if _, err := c.call(token, "auth/token/renew-self", map[string]any{}); connectors.IsRetriable(err) {
+	_, err := vault.Auth().Token().RenewSelf(0)
+	if err = explain(err); connectors.IsRetriable(err) {
 		return err
 	}
 	if s.LeaseID != "" && s.token == token {
 		if s.Renewable {
-			renewed, err := c.call(token, "sys/leases/renew", map[string]any{"lease_id": s.LeaseID, "increment": s.Seconds})
-			if connectors.IsRetriable(err) {
+			renewed, err := vault.Sys().Renew(s.LeaseID, s.LeaseDuration)
+			if err = explain(err); connectors.IsRetriable(err) {
 				return err
 			}
-			s.expires = began.Add(renewed.lifetime()) // a refusal gives 0
+			s.expires = began.Add(lifetime(renewed)) // a refusal gives 0
 		}
-		if s.expires.Sub(began) > s.lifetime()*3/4 {
+		if s.expires.Sub(began) > lifetime(&s.Secret)*3/4 {
 			return nil
 		}
 	}
-	read, err := c.call(token, path, nil)
+	read, err := readSecret(vault, path)
 	if err != nil {
-		return err
+		return explain(err)
 	}
 	if inner, ok := read.Data["data"].(map[string]any); ok && read.Data["metadata"] != nil { // KV version 2
 		read.Data = inner
 	}
-	s.response, s.token, s.expires = read, token, began.Add(read.lifetime())
+	s.Secret, s.token, s.expires = *read, token, began.Add(lifetime(read))
 	return nil
 }
 
-// call sends a GET, or a PUT if there is a body. Outages give a retriable error.
-func (c *client) call(token, path string, body map[string]any) (out response, err error) {
-	method, encoded := http.MethodGet, []byte(nil)
-	if body != nil {
-		method = http.MethodPut
-		encoded, _ = json.Marshal(body) // strings and numbers
+// readSecret returns a secret or an error. The library's Read would hide the status 404, which KV
+// version 2 sends with a body for a deleted secret, and for a path without "data".
+func readSecret(vault *api.Client, path string) (*api.Secret, error) {
+	resp, err := vault.Logical().ReadRaw(path)
+	if resp != nil {
+		defer resp.Body.Close()
 	}
-	address := c.address + "/v1/" + (&url.URL{Path: path}).EscapedPath()
-	req, err := http.NewRequestWithContext(context.Background(), method, address, bytes.NewReader(encoded))
 	if err != nil {
-		return out, err
+		return nil, err
 	}
-	if token != "" { // otherwise a Vault proxy adds its own
-		req.Header.Set("Authorization", "Bearer "+token)
+	read, err := api.ParseSecret(io.LimitReader(resp.Body, responseMax))
+	if read == nil && err == nil {
+		err = errors.New("the response is empty")
 	}
-	req.Header.Set("X-Vault-Namespace", c.namespace)
-	resp, err := c.http.Do(req)
-	if err != nil {
-		return out, connectors.Retriable(err)
+	return read, err
+}
+
+// explain puts an error of the library into one line with its fix. Outages give a retriable error.
+func explain(err error) error {
+	e, ok := errors.AsType[*api.ResponseError](err)
+	if !ok {
+		return connectors.Retriable(err)
 	}
-	defer resp.Body.Close()
-	decoder := json.NewDecoder(io.LimitReader(resp.Body, responseMax))
-	decoder.UseNumber()
-	err = decoder.Decode(&out)
-	reason := strings.Join(strings.Fields(resp.Status+" "+strings.Join(out.Errors, " ")), " ")
-	switch status := resp.StatusCode; {
-	case status == http.StatusOK:
-		return out, connectors.Retriable(err)
+	status := e.StatusCode
+	reason := fmt.Sprintf("%d %s", status, http.StatusText(status))
+	if !e.RawError { // otherwise Errors has the whole page of a proxy
+		reason = strings.Join(strings.Fields(reason+" "+strings.Join(e.Errors, " ")), " ")
+	}
+	switch {
 	case status == http.StatusNotFound:
-		return out, errors.New("the path does not exist; with KV version 2, it has the form MOUNT/data/NAME")
+		return errors.New("the path does not exist; with KV version 2, it has the form MOUNT/data/NAME")
 	case status >= http.StatusInternalServerError || status == http.StatusTooManyRequests:
-		return out, connectors.Retriable(errors.New(reason))
+		return connectors.Retriable(errors.New(reason))
 	}
-	return out, fmt.Errorf("%s; check %s and its policy", reason, config.VaultToken)
+	return fmt.Errorf("%s; check %s and its policy", reason, config.VaultToken)
 }
