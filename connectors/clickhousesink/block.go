@@ -6,12 +6,16 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/ClickHouse/ch-go/proto"
+
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// buffer gathers the values of a column as the Native format has them: the nulls, then the values; of an array the ends of the lists before both.
+// buffer gathers the values of a column as the Native format has them: the nulls, then the values;
+// of an array the ends of the lists before both. It implements proto.ColInput. The library's own
+// columns need their types at compile time; see TestLibraryLacksColumns.
 type buffer struct {
 	typ         coltype
 	ends, nulls []byte
@@ -44,23 +48,28 @@ func (b *buffer) reset(t coltype, o options) {
 // options are what is done with values that a type can't have.
 type options struct{ nullDefault, zeroNull, farTimes bool }
 
-// appendTo writes the column's values.
-func (b *buffer) appendTo(dst []byte) []byte {
+// Type returns the type in which the values are sent.
+func (b *buffer) Type() proto.ColumnType { return proto.ColumnType(b.typ.wire) }
+
+// Rows returns the number of values.
+func (b *buffer) Rows() int { return b.rows }
+
+// EncodeColumn appends the values to out.
+func (b *buffer) EncodeColumn(out *proto.Buffer) {
 	if b.items != nil {
-		return b.items.appendTo(append(dst, b.ends...))
+		out.PutRaw(b.ends)
+		b.items.EncodeColumn(out)
+		return
 	}
-	dst = append(append(dst, b.nulls...), b.data...)
+	out.PutRaw(b.nulls)
+	out.PutRaw(b.data)
 	for _, field := range b.fields {
-		dst = field.appendTo(dst)
+		field.EncodeColumn(out)
 	}
-	return dst
 }
 
-// appendColumn writes the column's head; its values follow.
-func appendColumn(dst []byte, name, wire string) []byte {
-	dst = append(binary.AppendUvarint(dst, uint64(len(name))), name...)
-	return append(binary.AppendUvarint(dst, uint64(len(wire))), wire...)
-}
+// WriteColumn is EncodeColumn for a writer.
+func (b *buffer) WriteColumn(w *proto.Writer) { w.ChainBuffer(b.EncodeColumn) }
 
 // none adds a value that says nothing: null, or the type's default.
 func (b *buffer) none() {
@@ -217,12 +226,16 @@ func floatOf(d record.Datum) float64 {
 	return d.Float64()
 }
 
-// appendBlock writes what an INSERT sends.
-func appendBlock(dst []byte, names []string, columns []*buffer, rows int) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(columns)))
-	dst = binary.AppendUvarint(dst, uint64(rows))
+// httpRevision is the revision of the Native format over HTTP, which has no extensions.
+const httpRevision = 0
+
+// appendBlock writes what an INSERT sends. It fails if a column has another number of rows.
+func appendBlock(dst []byte, names []string, columns []*buffer, rows int) ([]byte, error) {
+	input := make([]proto.InputColumn, len(columns))
 	for i, c := range columns {
-		dst = c.appendTo(appendColumn(dst, names[i], c.typ.wire))
+		input[i] = proto.InputColumn{Name: names[i], Data: c}
 	}
-	return dst
+	out := proto.Buffer{Buf: dst}
+	err := proto.Block{Columns: len(columns), Rows: rows}.EncodeBlock(&out, httpRevision, input)
+	return out.Buf, err
 }

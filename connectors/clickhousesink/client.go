@@ -16,6 +16,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ClickHouse/ch-go/compress"
+
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/webclient"
@@ -39,14 +41,16 @@ type client struct {
 	url            string
 	user, password string
 	settings       url.Values
-	compress       compressor
-	// packed has the memory of earlier inserts, as *[]byte.
-	packed sync.Pool
+	compression    compress.Method
+	// compressors has the *compress.Writer of earlier inserts, with their memory.
+	compressors sync.Pool
 	// lifted is set by anyPartitions.
 	lifted atomic.Bool
 	// version is 2508 for 25.8.
 	version int
 }
+
+var compressions = map[string]compress.Method{"none": compress.None, "lz4": compress.LZ4, "zstd": compress.ZSTD}
 
 // answerMax bounds what is read of an answer: those to a sink are small.
 const answerMax = 16 << 20
@@ -70,7 +74,7 @@ func connect(ctx context.Context, v configdef.Values) (*client, error) {
 	c := &client{
 		http: httpclient.New(0, httpclient.Options{TLS: secure}),
 		url:  u.String(), user: v.String(keyUser), password: v.String(keyPassword), settings: settings,
-		compress: compressors[v.String(keyCompression)],
+		compression: compressions[v.String(keyCompression)],
 	}
 	c.settings.Set("database", v.String(keyDatabase))
 	rows, err := c.query(ctx, "SELECT version()")
@@ -143,19 +147,21 @@ func (c *client) insert(ctx context.Context, q, token string, block []byte) erro
 		// Without tokens, rows that are equal by chance would be taken for a repetition, and lost.
 		p.Set("insert_deduplicate", "0")
 	}
-	if c.compress == nil {
+	if c.compression == compress.None {
 		_, err := c.send(ctx, p, block)
 		return err
 	}
 	p.Set("decompress", "1")
-	packed, ok := c.packed.Get().(*[]byte)
+	w, ok := c.compressors.Get().(*compress.Writer)
 	if !ok {
-		packed = new([]byte)
+		w = compress.NewWriter(compress.LevelZero, c.compression)
 	}
-	*packed = frames((*packed)[:0], c.compress, block)
-	_, err := c.send(ctx, p, *packed)
+	if err := w.Compress(block); err != nil {
+		return fmt.Errorf("cannot compress the rows: %w", err)
+	}
+	_, err := c.send(ctx, p, w.Data)
 	if err == nil { // a request that was given up may still read it
-		c.packed.Put(packed)
+		c.compressors.Put(w)
 	}
 	return err
 }

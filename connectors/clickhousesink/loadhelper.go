@@ -137,9 +137,13 @@ func (lh *loadHelper) encodeBlock(
 		for _, c := range columns {
 			lh.counts.ZeroDates += c.zeroDates
 		}
+		native, err := appendBlock(nil, names, columns, len(rows))
+		if err != nil {
+			return nil, fmt.Errorf("cannot write to %s: %w", table, err)
+		}
 		b.Inserts = append(b.Inserts, encodedInsert{
 			Table: table, Topic: topic, Token: lh.encoder.token(table, rows), Columns: tgt.told, Names: names,
-			Native: appendBlock(nil, names, columns, len(rows)),
+			Native: native,
 		})
 	}
 	b.Counts = *lh.counts

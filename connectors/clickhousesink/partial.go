@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ClickHouse/ch-go/proto"
+
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -131,7 +133,9 @@ func (c *column) written(dst []byte, o options, from *record.Column, d record.Da
 	if err := b.add(from, d); err != nil {
 		return nil, err
 	}
-	return b.appendTo(dst), nil
+	out := proto.Buffer{Buf: dst}
+	b.EncodeColumn(&out)
+	return out.Buf, nil
 }
 
 // literal writes a value of the column in SQL. Older servers do not compare numbers with text, and text is a time in the column's zone, or the server's.

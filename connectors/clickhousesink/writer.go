@@ -236,7 +236,9 @@ func (bw *batchWriter) insert(ctx context.Context, tgt *target, has string, rows
 		return guilty, nil
 	}
 	wasLifted := bw.db.liftedPartitions.Load()
-	bw.block = appendBlock(bw.block[:0], names, columns, len(rows))
+	if bw.block, err = appendBlock(bw.block[:0], names, columns, len(rows)); err != nil {
+		return nil, fmt.Errorf("cannot write to %s: %w", tgt.name, err)
+	}
 	if err = bw.db.insert(ctx, insertSQL(tgt.name, names), bw.encoder.token(tgt.name, rows), bw.block); err != nil {
 		bw.block = nil // a request that was given up may still read it
 	}
