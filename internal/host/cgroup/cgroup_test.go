@@ -7,6 +7,10 @@ import (
 )
 
 // The files are as Linux writes them, of both versions, seen from the host and from a container.
+//
+// This package does not use github.com/KimMachineGun/automemlimit, because version 1.0 returns only
+// a limit, and not the group's folder. A worker also needs the usage and the kills, to quarantine a
+// task that exhausts the memory. That library also ignores memory.high.
 func TestMemory(t *testing.T) {
 	t.Parallel()
 	for name, x := range map[string]struct {
@@ -32,6 +36,10 @@ func TestMemory(t *testing.T) {
 		"a container that sees the host's path": {map[string]string{
 			"proc/self/cgroup": "0::/kubepods/pod1/c1\n", "sys/fs/cgroup/memory.max": "700\n",
 		}, [3]int64{700, 0, 0}},
+		"only systemd's MemoryHigh": {map[string]string{
+			"proc/self/cgroup": "0::/svc\n", "sys/fs/cgroup/svc/memory.max": "max\n",
+			"sys/fs/cgroup/svc/memory.high": "400\n",
+		}, [3]int64{400, 0, 0}},
 		"no limit": {map[string]string{"proc/self/cgroup": "0::/\n", "sys/fs/cgroup/memory.max": "max\n"}, [3]int64{}},
 	} {
 		t.Run(name, func(t *testing.T) {
