@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	"uuid"
 
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/table"
-	"github.com/google/uuid"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/network/backoff"
@@ -46,7 +46,7 @@ func (t *Table) Commit(ctx context.Context, next map[connectors.TopicPartition]i
 		return err
 	}
 	if t.commit == "" {
-		t.commit = uuid.NewString()
+		t.commit = uuid.New().String()
 	}
 	for n := 1; ; n++ {
 		err := t.try(ctx, next)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"uuid"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -17,7 +18,6 @@ import (
 	"github.com/apache/iceberg-go/io"
 	"github.com/apache/iceberg-go/table"
 	"github.com/apache/iceberg-go/table/dv"
-	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/connectors/record"
@@ -173,7 +173,7 @@ func (dw deleteWriter) writeVectors(ctx context.Context, found []hits) ([]iceber
 			if err := w.Add(df.FilePath(), h.at, df.SpecID(), df.Partition()); err != nil {
 				return err
 			}
-			files, err := w.Flush(ctx, place.NewDataLocation(uuid.NewString()+"-deletes.puffin"))
+			files, err := w.Flush(ctx, place.NewDataLocation(uuid.New().String()+"-deletes.puffin"))
 			if err != nil {
 				return fmt.Errorf("cannot write a deletion vector (a store that refuses .puffin files needs tables with format.version=2): %w", err)
 			}
@@ -201,7 +201,7 @@ func (dw deleteWriter) writePositions(ctx context.Context, found []hits) ([]iceb
 		for n < len(found) && partition(found[n]) == partition(found[0]) {
 			n++
 		}
-		df, err := dw.writePositionFile(fs, place.NewDataLocation(uuid.NewString()+"-deletes.parquet"), found[:n])
+		df, err := dw.writePositionFile(fs, place.NewDataLocation(uuid.New().String()+"-deletes.parquet"), found[:n])
 		if err != nil {
 			return nil, fmt.Errorf("cannot write a position delete file: %w", err)
 		}

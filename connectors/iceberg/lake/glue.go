@@ -4,221 +4,134 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"path"
-	"strconv"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
+	"github.com/apache/iceberg-go/catalog/glue"
 	"github.com/apache/iceberg-go/io"
 	"github.com/apache/iceberg-go/table"
+	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	awsglue "github.com/aws/aws-sdk-go-v2/service/glue"
+	"github.com/aws/aws-sdk-go-v2/service/glue/types"
+	"github.com/aws/smithy-go"
+	"github.com/aws/smithy-go/middleware"
 
 	"github.com/millrace/millrace/connectors/configdef"
 )
 
-// glueCatalog implements the calls of catalog.Catalog that the sink makes, on AWS Glue. Its commit
-// is a compare-and-swap: UpdateTable with the VersionId that it has read. The library's catalog would
-// link Amazon's client of all of Glue, 12 MB of source, for six requests.
+// glueCatalog is AWS Glue. The library's commit is a compare-and-swap: UpdateTable with the
+// VersionId that it has read.
 type glueCatalog struct {
-	catalog.Catalog // nil: the sink drops, renames and lists no tables
-	client          *glueClient
-	props           iceberg.Properties
+	*glue.Catalog
+	warehouse string
 }
 
-// glueTable has the fields of Glue's Table that a commit reads or must keep.
-type glueTable struct {
-	Name, TableType   string
-	Description       string `json:",omitempty"`
-	Owner             string `json:",omitempty"`
-	VersionID         string `json:"VersionId,omitempty"`
-	Parameters        map[string]string
-	StorageDescriptor map[string]any
-}
-
+// connectGlue takes the key of Glue, or else the key that AWS's own tools find.
 func connectGlue(ctx context.Context, props iceberg.Properties) (catalog.Catalog, error) {
-	client, err := newGlueClient(ctx, props)
+	found, err := config.LoadDefaultConfig(ctx,
+		config.WithRegion(cmp.Or(props[glue.Region], props[io.S3ClientRegion], props[io.S3Region])),
+		config.WithHTTPClient(awshttp.NewBuildableClient().WithTimeout(time.Minute)))
 	if err != nil {
 		return nil, lastingError{err}
 	}
-	props[io.S3ClientRegion] = cmp.Or(props[io.S3ClientRegion], client.region)
-	return &glueCatalog{client: client, props: props}, nil
-}
-
-func (c *glueCatalog) CatalogType() catalog.Type { return catalog.Glue }
-
-// ListNamespaces returns at most one namespace: the sink calls it only to check the login.
-func (c *glueCatalog) ListNamespaces(ctx context.Context, _ table.Identifier) (out []table.Identifier, err error) {
-	var r struct{ DatabaseList []struct{ Name string } }
-	err = c.client.call(ctx, "GetDatabases", map[string]any{"MaxResults": 1}, &r)
-	for _, db := range r.DatabaseList {
-		out = append(out, table.Identifier{db.Name})
+	if found.Region == "" {
+		return nil, lastingError{errors.New("the region of Glue is unknown: set iceberg.catalog.client.region")}
 	}
-	return out, err
-}
-
-// folderOf returns the folder of a database. It may be empty.
-func (c *glueCatalog) folderOf(ctx context.Context, db string) (string, error) {
-	var r struct{ Database struct{ LocationURI string } }
-	err := c.client.call(ctx, "GetDatabase", map[string]any{"Name": db}, &r)
-	return r.Database.LocationURI, err
-}
-
-func (c *glueCatalog) CheckNamespaceExists(ctx context.Context, namespace table.Identifier) (bool, error) {
-	_, err := c.folderOf(ctx, namespace[0])
-	if isAWS(err, "EntityNotFoundException") {
-		return false, nil
+	props[io.S3ClientRegion] = cmp.Or(props[io.S3ClientRegion], found.Region)
+	// The library also passes the config to the client for S3, which must not get these options.
+	found.ServiceOptions = append(found.ServiceOptions, func(_ string, options any) {
+		o, ok := options.(*awsglue.Options)
+		if !ok {
+			return
+		}
+		o.Retryer = aws.NopRetryer{} // Table.Commit repeats a commit, after it has read the table again
+		o.APIOptions = append(slices.Clip(o.APIOptions), keepDescription)
+		if endpoint := props[glue.Endpoint]; endpoint != "" {
+			o.BaseEndpoint = &endpoint
+		}
+		if key := props[glue.AccessKeyID]; key != "" {
+			secret, token := props[glue.SecretAccessKey], props[glue.SessionToken]
+			o.Credentials = credentials.NewStaticCredentialsProvider(key, secret, token)
+		}
+	})
+	cat, err := glue.NewCatalog(glue.WithAwsConfig(found), glue.WithAwsProperties(glue.AwsProperties(props)))
+	if err != nil {
+		return nil, lastingError{err}
 	}
-	return err == nil, err
+	return &glueCatalog{cat, props["warehouse"]}, nil
 }
 
-func (c *glueCatalog) CreateNamespace(ctx context.Context, namespace table.Identifier, _ iceberg.Properties) error {
-	err := c.client.call(ctx, "CreateDatabase", map[string]any{"DatabaseInput": map[string]any{"Name": namespace[0]}}, nil)
-	if isAWS(err, "AlreadyExistsException") {
-		return catalog.ErrNamespaceAlreadyExists
-	}
-	return err
-}
-
+// LoadTable implements catalog.Catalog.
 func (c *glueCatalog) LoadTable(ctx context.Context, ident table.Identifier) (*table.Table, error) {
-	tbl, _, err := c.load(ctx, ident)
+	tbl, err := c.Catalog.LoadTable(ctx, ident)
+	// The library has no error value for views and other kinds of tables.
+	if err != nil && strings.Contains(err.Error(), strings.Join(ident, ".")+" is not an ") {
+		return nil, lastingError{errors.New("it is not an Iceberg table")}
+	}
 	return tbl, err
 }
 
-func (c *glueCatalog) load(ctx context.Context, ident table.Identifier) (*table.Table, *glueTable, error) {
-	var r struct{ Table glueTable }
-	err := c.client.call(ctx, "GetTable", map[string]any{"DatabaseName": ident[0], "Name": ident[1]}, &r)
-	if isAWS(err, "EntityNotFoundException") {
-		err = catalog.ErrNoSuchTable
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	file := r.Table.Parameters["metadata_location"]
-	if !strings.EqualFold(r.Table.Parameters["table_type"], "iceberg") || file == "" {
-		return nil, nil, lastingError{errors.New("it is not an Iceberg table")}
-	}
-	tbl, err := table.NewFromLocation(ctx, ident, file, io.LoadFSFunc(c.props, file), c)
-	return tbl, &r.Table, err
-}
-
+// CreateTable implements catalog.Catalog. The library would escape the table's name in the
+// location, and its error for a missing warehouse names no key.
 func (c *glueCatalog) CreateTable(
 	ctx context.Context, ident table.Identifier, schema *iceberg.Schema, opts ...catalog.CreateTableOpt,
 ) (*table.Table, error) {
-	folder, err := c.folderOf(ctx, ident[0])
+	database, err := c.LoadNamespaceProperties(ctx, ident[:1])
 	if err != nil {
 		return nil, err
 	}
-	if folder == "" && c.props["warehouse"] == "" {
+	folder := database[glue.PropsKeyLocation]
+	if folder == "" && c.warehouse == "" {
 		return nil, lastingError{configdef.Errorf("database %s has no location: set %s", ident[0],
 			configdef.Ref("iceberg.catalog.warehouse"))}
 	}
-	folder = cmp.Or(folder, strings.TrimRight(c.props["warehouse"], "/")+"/"+ident[0]+".db")
-	meta, file, err := writeFirstMetadata(ctx, c.props, folder, ident[1], schema, opts)
-	if err != nil {
-		return nil, err
-	}
-	entry := &glueTable{Name: ident[1], TableType: "EXTERNAL_TABLE"}
-	entry.Parameters = map[string]string{"table_type": "ICEBERG"}
-	entry.pointTo(meta, file)
-	err = c.client.call(ctx, "CreateTable", map[string]any{"DatabaseName": ident[0], "TableInput": entry}, nil)
-	if isAWS(err, "AlreadyExistsException") {
-		err = catalog.ErrTableAlreadyExists
-	}
-	if err != nil {
-		return nil, err
-	}
-	return c.LoadTable(ctx, ident)
+	folder = cmp.Or(folder, strings.TrimRight(c.warehouse, "/")+"/"+ident[0]+".db")
+	location := catalog.WithLocation(strings.TrimRight(folder, "/") + "/" + ident[1])
+	return c.Catalog.CreateTable(ctx, ident, schema, append(slices.Clip(opts), location)...)
 }
 
+// glueEntryKey is the context's key of the *types.Table that a commit has read.
+type glueEntryKey struct{}
+
+// CommitTable implements catalog.Catalog.
 func (c *glueCatalog) CommitTable(
 	ctx context.Context, ident table.Identifier, needs []table.Requirement, updates []table.Update,
 ) (table.Metadata, string, error) {
-	tbl, entry, err := c.load(ctx, ident)
-	if err != nil {
-		return nil, "", err
-	}
-	if entry.VersionID == "" {
-		return nil, "", lastingError{errors.New("the table has no VersionId in Glue, so a commit could overwrite another")}
-	}
-	for _, need := range needs {
-		if err := need.Validate(tbl.Metadata()); err != nil {
-			return nil, "", fmt.Errorf("%w: %w", table.ErrCommitFailed, err)
-		}
-	}
-	meta, err := table.UpdateTableMetadata(tbl.Metadata(), updates, tbl.MetadataLocation())
-	if err != nil {
-		return nil, "", err
-	}
-	digits, _, _ := strings.Cut(path.Base(tbl.MetadataLocation()), "-")
-	number, _ := strconv.Atoi(digits) // only for people: the name also has a UUID
-	file, err := writeMetadata(ctx, c.props, meta, number+1)
-	if err != nil {
-		return nil, "", err
-	}
-	version := entry.VersionID
-	entry.VersionID, entry.Parameters["previous_metadata_location"] = "", tbl.MetadataLocation()
-	entry.pointTo(meta, file)
-	err = c.client.call(ctx, "UpdateTable", map[string]any{
-		"DatabaseName": ident[0], "TableInput": entry, "VersionId": version,
-		"SkipArchive": c.props.GetBool("glue.skip-archive", true), // Glue limits the versions of a table
-	}, nil)
-	if err != nil {
-		return nil, "", err
-	}
-	return meta, file, nil
+	return c.Catalog.CommitTable(context.WithValue(ctx, glueEntryKey{}, &types.Table{}), ident, needs, updates)
 }
 
-// pointTo sets the metadata file, and the columns that Glue's console shows. Readers take the
-// columns from the file.
-func (g *glueTable) pointTo(meta table.Metadata, file string) {
-	if g.StorageDescriptor == nil {
-		g.StorageDescriptor = map[string]any{}
-	}
-	comments := map[any]any{}
-	old, _ := g.StorageDescriptor["Columns"].([]any)
-	for _, column := range old {
-		if column, ok := column.(map[string]any); ok {
-			comments[column["Name"]] = column["Comment"]
+// keepDescription copies a table's description and owner from a commit's GetTable to its
+// UpdateTable. That request replaces the whole entry, so the library would erase both.
+func keepDescription(stack *middleware.Stack) error {
+	keep := func(
+		ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler,
+	) (middleware.InitializeOutput, middleware.Metadata, error) {
+		entry, committing := ctx.Value(glueEntryKey{}).(*types.Table)
+		if update, ok := in.Parameters.(*awsglue.UpdateTableInput); ok && committing {
+			update.TableInput.Description = cmp.Or(entry.Description, update.TableInput.Description)
+			update.TableInput.Owner = entry.Owner
 		}
-	}
-	var columns []map[string]any
-	for _, f := range meta.CurrentSchema().Fields() {
-		column := map[string]any{"Name": f.Name, "Type": glueType(f.Type), "Parameters": map[string]string{
-			"iceberg.field.id": strconv.Itoa(f.ID), "iceberg.field.optional": strconv.FormatBool(!f.Required),
-			"iceberg.field.current": "true",
-		}}
-		if comment := comments[strings.ToLower(f.Name)]; comment != nil {
-			column["Comment"] = comment
+		out, meta, err := next.HandleInitialize(ctx, in)
+		if got, ok := out.Result.(*awsglue.GetTableOutput); ok && committing && got.Table != nil {
+			*entry = *got.Table
 		}
-		columns = append(columns, column)
+		return out, meta, err
 	}
-	g.Parameters["metadata_location"] = file
-	g.StorageDescriptor["Location"], g.StorageDescriptor["Columns"] = meta.Location(), columns
+	return stack.Initialize.Add(middleware.InitializeMiddlewareFunc("KeepDescription", keep), middleware.Before)
 }
 
-func glueType(t iceberg.Type) string {
-	switch t := t.(type) {
-	case iceberg.BooleanType, iceberg.Int32Type, iceberg.Float32Type, iceberg.Float64Type, iceberg.DateType:
-		return t.String()
-	case iceberg.Int64Type:
-		return "bigint"
-	case iceberg.TimestampType, iceberg.TimestampTzType:
-		return "timestamp"
-	case iceberg.BinaryType, iceberg.FixedType:
-		return "binary"
-	case iceberg.DecimalType:
-		return fmt.Sprintf("decimal(%d,%d)", t.Precision(), t.Scale())
-	case *iceberg.ListType:
-		return "array<" + glueType(t.Element) + ">"
-	case *iceberg.MapType:
-		return "map<" + glueType(t.KeyType) + "," + glueType(t.ValueType) + ">"
-	case *iceberg.StructType:
-		var fields []string
-		for _, f := range t.FieldList {
-			fields = append(fields, f.Name+":"+glueType(f.Type))
-		}
-		return "struct<" + strings.Join(fields, ",") + ">"
-	}
-	return "string"
+// refusedByAWS reports whether Glue or S3 has refused a wrong key, a missing right or an invalid
+// request.
+func refusedByAWS(err error) bool {
+	e, ok := errors.AsType[smithy.APIError](err)
+	return ok && slices.Contains([]string{
+		"AccessDeniedException", "UnrecognizedClientException", "InvalidInputException",
+		"InvalidSignatureException", "AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch", "NoSuchBucket",
+	}, e.ErrorCode())
 }

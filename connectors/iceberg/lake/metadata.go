@@ -4,14 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"strings"
+	"uuid"
 
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
 	"github.com/apache/iceberg-go/io"
 	"github.com/apache/iceberg-go/table"
-	"github.com/google/uuid"
 )
 
 // writeFirstMetadata writes the metadata file of a new table in the folder of its namespace.
@@ -28,17 +27,17 @@ func writeFirstMetadata(
 	if err != nil {
 		return nil, "", err
 	}
-	file, err = writeMetadata(ctx, props, meta, 0)
+	file, err = writeMetadata(ctx, props, meta)
 	return meta, file, err
 }
 
-// writeMetadata writes a new metadata file without compression, and returns its location.
-func writeMetadata(ctx context.Context, props iceberg.Properties, meta table.Metadata, number int) (string, error) {
+// writeMetadata writes the metadata file number 0 without compression, and returns its location.
+func writeMetadata(ctx context.Context, props iceberg.Properties, meta table.Metadata) (string, error) {
 	place, err := table.LoadLocationProvider(meta.Location(), meta.Properties())
 	if err != nil {
 		return "", err
 	}
-	file := place.NewMetadataLocation(fmt.Sprintf("%05d-%s.metadata.json", number, uuid.New()))
+	file := place.NewMetadataLocation("00000-" + uuid.New().String() + ".metadata.json")
 	store, err := io.LoadFS(ctx, props, file)
 	if err != nil {
 		return "", err

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"github.com/apache/iceberg-go/table"
-	"github.com/google/uuid"
 
 	"github.com/millrace/millrace/connectors/iceberg/icetest"
 )
@@ -58,7 +58,7 @@ func TestOrphans(t *testing.T) {
 		must(t, tbl.Commit(t.Context(), at(n+1)))
 	}
 	s.compact(t)
-	for _, name := range []string{"data/mine.parquet", "notes-" + uuid.NewString() + ".parquet"} {
+	for _, name := range []string{"data/mine.parquet", "notes-" + uuid.New().String() + ".parquet"} {
 		must(t, os.WriteFile(filepath.Join(folder, name), nil, 0o644))
 	}
 	want := age(t, folder)
@@ -70,7 +70,7 @@ func TestOrphans(t *testing.T) {
 		t.Fatal("the commit has succeeded")
 	}
 	s.SetFault(nil)
-	must(t, os.WriteFile(filepath.Join(folder, "metadata", "00009-"+uuid.NewString()+".metadata.json"), nil, 0o644))
+	must(t, os.WriteFile(filepath.Join(folder, "metadata", "00009-"+uuid.New().String()+".metadata.json"), nil, 0o644))
 	all := age(t, folder)
 	if len(all) < len(want)+6 { // data, vector, manifest, manifest list, two metadata files
 		t.Fatalf("the killed task has left %d files", len(all)-len(want))

@@ -10,12 +10,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
 	"github.com/apache/iceberg-go/catalog/rest"
 	"github.com/apache/iceberg-go/table"
-	"github.com/google/uuid"
 
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -42,7 +42,7 @@ func (t *Table) replace(ctx context.Context, cat *schemaFirst, rows func(write R
 	if err != nil {
 		return lastingError{fmt.Errorf("cannot change the design of table %s: %w", t.name, err)}
 	}
-	w := &Table{name: t.name, ident: t.ident, cat: cat, opts: t.opts, fs: t.fs, emptied: true, commit: uuid.NewString()}
+	w := &Table{name: t.name, ident: t.ident, cat: cat, opts: t.opts, fs: t.fs, emptied: true, commit: uuid.New().String()}
 	w.opts.Deletes = Rewrite // the old files may lack required columns, so they must leave the table
 	defer w.drop()
 	if err := w.use(table.New(t.ident, meta, t.tbl.MetadataLocation(), t.fs, cat)); err != nil {
@@ -60,7 +60,7 @@ func (t *Table) replace(ctx context.Context, cat *schemaFirst, rows func(write R
 		return err
 	}
 	txn := w.tbl.NewTransaction() // the table is empty, so only the schema changes
-	if err := txn.SetProperties(iceberg.Properties{"millrace.replaced": uuid.NewString()}); err != nil {
+	if err := txn.SetProperties(iceberg.Properties{"millrace.replaced": uuid.New().String()}); err != nil {
 		return err
 	}
 	return w.send(ctx, txn)
