@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"uuid"
 
-	"github.com/google/uuid"
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
@@ -55,8 +55,8 @@ func commonIDs(text string) []any {
 
 // printUUID returns the text of a UUID, or "" for other binary data.
 func printUUID(subtype byte, data []byte) string {
-	if id, err := uuid.FromBytes(data); err == nil && subtype == bson.TypeBinaryUUID {
-		return id.String()
+	if len(data) == len(uuid.UUID{}) && subtype == bson.TypeBinaryUUID {
+		return uuid.UUID(data).String()
 	}
 	return ""
 }

@@ -7,9 +7,9 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"uuid"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
-	"github.com/google/uuid"
 
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 )
@@ -232,7 +232,7 @@ func (g *gtidSet) continues(event string) bool {
 	if err != nil {
 		return false
 	}
-	read := (*set)[id][mysql.Tag{}]
+	read := (*set)[[16]byte(id)][mysql.Tag{}]
 	return len(read) > 0 && uint64(read[len(read)-1].Stop) == atoi(m[2])
 }
 

@@ -4,8 +4,7 @@ import (
 	"encoding/binary"
 	"net/netip"
 	"strconv"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/millrace/millrace/connectors/record"
 )

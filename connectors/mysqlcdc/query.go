@@ -6,10 +6,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"uuid"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
-	"github.com/google/uuid"
 )
 
 func (s *stream) gtid(e *replication.BinlogEvent, ev *replication.GTIDEvent) error {
@@ -23,10 +23,10 @@ func (s *stream) gtid(e *replication.BinlogEvent, ev *replication.GTIDEvent) err
 		s.gtids = nil // no set says that this one was read
 		return nil
 	}
-	id, err := uuid.FromBytes(ev.SID)
-	if err != nil {
-		return fmt.Errorf("cannot parse GTID at %s: %w", s.read, err)
+	if len(ev.SID) != len(uuid.UUID{}) {
+		return fmt.Errorf("cannot parse GTID at %s: the server's UUID has %d bytes", s.read, len(ev.SID))
 	}
+	id := uuid.UUID(ev.SID)
 	tag := ev.Tag.String()
 	if tag != "" {
 		s.txnGTID = fmt.Sprintf("%s:%s:%d", id, tag, ev.GNO)
@@ -34,7 +34,7 @@ func (s *stream) gtid(e *replication.BinlogEvent, ev *replication.GTIDEvent) err
 		s.txnGTID = fmt.Sprintf("%s:%d", id, ev.GNO)
 	}
 	gno, t := ev.GNO, ev.Tag
-	s.addGTID = func() { s.gtids.set.(*mysql.MysqlGTIDSet).AddGTIDWithTag(id, t, gno) }
+	s.addGTID = func() { s.gtids.set.(*mysql.MysqlGTIDSet).AddGTIDWithTag([16]byte(id), t, gno) }
 	return nil
 }
 

@@ -9,8 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // memberKind is the kind of field that a value needs.
@@ -159,8 +158,8 @@ func plainDate(parts object) (_ any, _ memberKind, ok bool) {
 func plainBinary(parts object) (_ any, _ memberKind, ok bool) {
 	text, isText := parts["base64"].(string)
 	data, _ := base64.StdEncoding.DecodeString(text) // other text is no UUID
-	if id, err := uuid.FromBytes(data); err == nil && parts["subType"] == "04" {
-		text = id.String()
+	if len(data) == len(uuid.UUID{}) && parts["subType"] == "04" {
+		text = uuid.UUID(data).String()
 	}
 	return text, kindID, isText
 }

@@ -10,8 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
@@ -329,7 +328,7 @@ func (a lakeAnalyst) design(table string) {
 		"default-spec-id": 0, "last-partition-id": 1000, "partition-specs": [{"spec-id": 0, "fields": [
 			{"source-id": 1, "field-id": 1000, "name": "id_bucket", "transform": "bucket[2]"}]}],
 		"default-sort-order-id": 0, "sort-orders": [{"order-id": 0, "fields": []}], "properties": {"owner": "me"}}`
-	check(a.t, a.commit(table, 1, fmt.Appendf(nil, metadata, uuid.NewString(), filepath.Join(a.folder, table))))
+	check(a.t, a.commit(table, 1, fmt.Appendf(nil, metadata, uuid.New().String(), filepath.Join(a.folder, table))))
 }
 
 func (a lakeAnalyst) describeDesign(table string) (string, error) {
