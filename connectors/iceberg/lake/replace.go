@@ -42,7 +42,8 @@ func (t *Table) replace(ctx context.Context, cat *schemaFirst, rows func(write R
 	if err != nil {
 		return lastingError{fmt.Errorf("cannot change the design of table %s: %w", t.name, err)}
 	}
-	w := &Table{name: t.name, ident: t.ident, cat: cat, opts: t.opts, fs: t.fs, emptied: true, commit: uuid.New().String()}
+	w := &Table{name: t.name, ident: t.ident, cat: cat, opts: t.opts, fs: t.fs, emptied: true}
+	w.commit = uuid.New().String()
 	w.opts.Deletes = Rewrite // the old files may lack required columns, so they must leave the table
 	defer w.drop()
 	if err := w.use(table.New(t.ident, meta, t.tbl.MetadataLocation(), t.fs, cat)); err != nil {
