@@ -11,9 +11,9 @@ import (
 
 var errCleartext = errors.New("the server asks for the password in clear text, but its certificate is not verified")
 
-// cleartextGuard keeps a login from answering the method mysql_clear_password. The driver obeys any
-// server that asks for it, and has no option against that. The request may be encrypted, so the
-// guard reads the method from the driver.
+// cleartextGuard keeps a login from answering the method mysql_clear_password. The driver answers
+// it over any TLS connection, even if the certificate is not verified. The request may be
+// encrypted, so the guard reads the method from the driver.
 type cleartextGuard struct {
 	net.Conn
 	// login is set during a login to a server that is not verified.

@@ -88,6 +88,7 @@ func (s *settings) connect(ctx context.Context, tlsConfig *tls.Config) (*client.
 	c, err := client.ConnectWithDialer(ctx, "tcp", s.addr(), s.user, password, "", dial, func(c *client.Conn) error {
 		if c.SetTLSConfig(tlsConfig); !dbaccess.Verifies(tlsConfig) {
 			guard.login = c
+			c.AllowCleartextPasswords() // the guard is stricter, and its error names the fix
 		}
 		return nil
 	})
