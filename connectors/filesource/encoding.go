@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -15,12 +16,14 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 )
 
-// The encodings that recognise finds by itself.
+// The encodings that a byte order mark can name.
 const (
 	utf8Text    = "utf-8"
 	utf16Little = "utf-16le"
 	utf16Big    = "utf-16be"
 )
+
+func isUTF16(name string) bool { return name == utf16Little || name == utf16Big }
 
 // mark is the byte-order mark in UTF-8. Windows writes one at the beginning, and again where files are put together.
 var mark = []byte("\xef\xbb\xbf")
@@ -60,28 +63,53 @@ func encodingName(name string) string {
 	return name
 }
 
-// unicodeForm finds UTF-16 by its mark, or by the zero bytes beside what is ASCII. Empty: it is none.
-func unicodeForm(head []byte) string {
+// addsCodePage reports whether a change of file.encoding only names a code page. The copied rows
+// then stay right, because the source has refused each row that was not Unicode.
+func addsCodePage(before, after string) bool {
+	page, _ := codePage(encodingName(after))
+	was := encodingName(before)
+	return page != nil && (was == encodingAuto || was == utf8Text)
+}
+
+// markedEncoding returns the encoding that a file's byte order mark names, or "" without a mark.
+// unicode.BOMOverride does not tell its choice, which a task needs to continue at a byte offset.
+func markedEncoding(head []byte) string {
 	switch {
+	case bytes.HasPrefix(head, mark):
+		return utf8Text
 	case bytes.HasPrefix(head, []byte("\xff\xfe")):
 		return utf16Little
 	case bytes.HasPrefix(head, []byte("\xfe\xff")):
 		return utf16Big
 	}
-	var zeros [2]int
-	for i, b := range head {
-		if b == 0 {
-			zeros[i%2]++
-		}
-	}
-	// Text in any script has ASCII line ends and separators; a zero byte in UTF-8 is a character that hardly occurs.
-	switch least := max(len(head)/10, 2); {
-	case zeros[1] >= least && zeros[0] == 0:
-		return utf16Little
-	case zeros[0] >= least && zeros[1] == 0:
-		return utf16Big
-	}
 	return ""
+}
+
+var (
+	errZeroBytes = configdef.Errorf("the text has zero bytes, as UTF-16 without a byte order mark has: set %s to "+
+		"utf-16le or utf-16be, or save the file as UTF-8", configdef.Ref(Encoding))
+	errNotUTF16 = configdef.Errorf("the file has no line end in the declared form of UTF-16: set %s to the file's "+
+		"encoding, or save the file with a byte order mark", configdef.Ref(Encoding))
+)
+
+// zeroInText matches a zero byte in the first line, or a single one after a line end. Longer runs
+// before a line are holes (see skipHole), and a value of a later row may contain zero bytes.
+var zeroInText = regexp.MustCompile(`\A\x00*[^\x00\r\n]+\x00|[\r\n]\x00([^\x00]|\z)`)
+
+// checkWidth refuses the decoded beginning of a file that is UTF-16 although that is not declared,
+// or the reverse. No decoder fails on these: zero bytes are valid UTF-8, and almost all pairs of
+// bytes are valid UTF-16.
+func checkWidth(head []byte, wide, ended bool) error {
+	if bytes.IndexByte(head, 0) >= 0 && zeroInText.Match(head) {
+		return errZeroBytes
+	}
+	if !wide || bytes.HasPrefix(head, mark) || bytes.ContainsAny(head, "\r\n,{") {
+		return nil
+	}
+	if !ended && len(head) < bufferBytes {
+		return errPartial
+	}
+	return errNotUTF16
 }
 
 // decoded makes UTF-8 of UTF-16; other text stays as it is, and is decoded row by row.
@@ -120,28 +148,30 @@ func decoderOf(name string) (decoder, error) {
 	return decoder{page.NewDecoder(), name}, nil
 }
 
-// row returns a row in UTF-8, without a mark before it.
+// row returns a row in UTF-8, without a mark before it. Its errors quote no text, because a step
+// may mask it.
 func (d decoder) row(text []byte) ([]byte, error) {
-	if d.page == nil {
+	switch {
+	case d.page != nil:
+		var err error
+		if text, err = d.page.Bytes(text); err != nil {
+			return nil, err
+		}
+	case isUTF16(d.name): // decoded has converted it
+		text = bytes.TrimPrefix(text, mark)
+	default:
 		text = bytes.TrimPrefix(text, mark)
 		if utf8.Valid(text) {
 			return text, nil
 		}
-		at := 0
-		for r, n := utf8.DecodeRune(text); r != utf8.RuneError || n > 1; r, n = utf8.DecodeRune(text[at:]) {
-			at += n
-		}
-		// The errors quote no text, because a step may mask it.
+		_, at, _ := encoding.UTF8Validator.Transform(make([]byte, len(text)), text, true)
 		return nil, configdef.Errorf("byte 0x%X at position %d is not valid UTF-8: set %s to the file's encoding, such "+
 			"as windows-1252 or gb18030, or save the whole file as UTF-8", text[at], at+1, configdef.Ref(Encoding))
 	}
-	out, err := d.page.Bytes(text)
-	if err != nil {
-		return nil, err
+	// The decoders replace invalid bytes without an error.
+	if at := bytes.Index(text, []byte("\uFFFD")); at >= 0 {
+		return nil, configdef.Errorf("character %d is not valid in %s: correct the file, or set %s to its encoding",
+			utf8.RuneCount(text[:at])+1, d.name, configdef.Ref(Encoding))
 	}
-	if at := bytes.IndexRune(out, utf8.RuneError); at >= 0 {
-		return nil, configdef.Errorf("character %d is not valid in %s=%s", utf8.RuneCount(out[:at])+1,
-			configdef.Ref(Encoding), d.name)
-	}
-	return out, nil
+	return text, nil
 }

@@ -26,7 +26,7 @@ type form struct {
 	Columns int   `json:"columns,omitempty"`
 }
 
-func (f *form) wide() bool { return f.Encoding == utf16Little || f.Encoding == utf16Big }
+func (f *form) wide() bool { return isUTF16(f.Encoding) }
 
 func (f *form) dialect() dialect {
 	d := dialect{separator: ',', space: f.Space, cr: f.CR}
@@ -57,26 +57,8 @@ func bareCR(b []byte, ended, quotes bool) (bool, error) {
 	return false, nil
 }
 
-// encodingOf finds a file's own encoding; empty: what the config says, or UTF-8.
-func (s *source) encodingOf(head []byte) string {
-	name := unicodeForm(head[:min(len(head), 4096)])
-	switch {
-	case name != "":
-		return name
-	case bytes.HasPrefix(head, mark) && s.encoding != encodingAuto:
-		return utf8Text // the mark knows better than the config, which speaks of the other files
-	case s.encoding == utf16Little || s.encoding == utf16Big:
-		return s.encoding
-	}
-	return ""
-}
-
 // openNew opens a file at its beginning, and finds the form of its text.
 func (j *job) openNew(quotes bool) (*text, *form, error) {
-	isUTF8, err := j.isUnmarkedUTF8()
-	if err != nil {
-		return nil, nil, err
-	}
 	f := &form{}
 	t, err := j.openText(0, f)
 	if err != nil {
@@ -86,13 +68,20 @@ func (j *job) openNew(quotes bool) (*text, *form, error) {
 		err = checkText(t.rest())
 	}
 	if err == nil {
-		if f.Encoding = j.encodingOf(t.rest()); f.wide() {
+		f.Encoding = markedEncoding(t.rest())
+		if f.Encoding == "" && isUTF16(j.encoding) {
+			f.Encoding = j.encoding
+		}
+		if f.wide() {
 			t.close()
 			if t, err = j.openText(0, f); err != nil {
 				return nil, nil, err
 			}
 			err = t.more()
 		}
+	}
+	if err == nil && f.Encoding != utf8Text {
+		err = checkWidth(t.rest(), f.wide(), j.ended(t))
 	}
 	if err == nil {
 		f.CR, err = bareCR(t.rest(), j.ended(t), quotes)
@@ -101,11 +90,26 @@ func (j *job) openNew(quotes bool) (*text, *form, error) {
 		t.close()
 		return nil, nil, err
 	}
-	if isUTF8 && f.Encoding == "" {
-		f.Encoding = utf8Text
-	}
 	t.cr, t.line = f.CR, 1
 	return t, f, nil
+}
+
+// withMarkOfUTF8 returns the form of a partly read file, with UTF-8 if the file has that mark. An
+// offset may lack the encoding if it was stored before the config named a code page.
+func (j *job) withMarkOfUTF8(f *form) (*form, error) {
+	t, err := j.openText(0, f)
+	if err != nil {
+		return nil, err
+	}
+	defer t.close()
+	if err := t.more(); err != nil {
+		return nil, err
+	}
+	marked := *f
+	if bytes.HasPrefix(t.rest(), mark) {
+		marked.Encoding = utf8Text
+	}
+	return &marked, nil
 }
 
 // openLines goes to the position in a file of lines.
@@ -119,8 +123,11 @@ func (j *job) openLines(kind string) (reader, error) {
 	if f == nil {
 		f = &form{}
 	}
-	if f, err = j.recheckEncoding(f); err != nil {
-		return nil, err
+	if j.p.At > 0 && f.Encoding == "" && page.page != nil {
+		if f, err = j.withMarkOfUTF8(f); err != nil {
+			return nil, err
+		}
+		j.p.Form = f
 	}
 	if j.p.At > 0 && kind == formatCSV {
 		r, err := j.resumeCSV(l, f)
@@ -140,7 +147,7 @@ func (j *job) openLines(kind string) (reader, error) {
 		return nil, err
 	}
 	if f.Encoding != "" {
-		l.decoder = decoder{}
+		l.decoder = decoder{name: f.Encoding}
 	}
 	j.p.Form = f
 	if kind != formatCSV {
@@ -178,7 +185,7 @@ func (j *job) csvRows(l lines, f *form) *csvRows {
 // resumeCSV goes on in the middle of a file; nil: it was not read further than its header.
 func (j *job) resumeCSV(l lines, f *form) (reader, error) {
 	if f.Encoding != "" {
-		l.decoder = decoder{}
+		l.decoder = decoder{name: f.Encoding}
 	}
 	c := j.csvRows(l, f)
 	c.started = true

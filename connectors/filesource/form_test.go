@@ -92,7 +92,7 @@ func TestAsPeopleSave(t *testing.T) {
 		"no last line end":          {strings.TrimSuffix(people, "\n"), nil},
 		"UTF-16 of Windows":         {utf16(unicode.LittleEndian, unicode.UseBOM), nil},
 		"UTF-16 with big ends":      {utf16(unicode.BigEndian, unicode.UseBOM), nil},
-		"UTF-16 without a mark":     {utf16(unicode.LittleEndian, unicode.IgnoreBOM), nil},
+		"UTF-16 without a mark":     {utf16(unicode.LittleEndian, unicode.IgnoreBOM), []string{Encoding, "utf-16"}},
 		"Excel's Unicode text":      {encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), strings.NewReplacer("\"Bob, Jr.\"", "Bob, Jr.", ",", "\t", "Bob, Jr.", "Bob, Jr.", "\n", "\r\n").Replace(people)), nil},
 		"windows-1252":              {encoded(t, charmap.Windows1252, people), []string{Encoding, "windows-1252"}},
 		"gb18030":                   {encoded(t, simplifiedchinese.GB18030, people), []string{Encoding, "GB18030"}},
@@ -148,7 +148,6 @@ func TestJSONAsPeopleSave(t *testing.T) {
 		"with a mark":         "\xef\xbb\xbf" + strings.ReplaceAll(events, "\n", "\r\n"),
 		"a mark in each part": "\xef\xbb\xbf" + strings.Replace(events, "\n", "\n\xef\xbb\xbf", 1),
 		"UTF-16":              encoded(t, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), events),
-		"UTF-16 without mark": encoded(t, unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM), events),
 		"the old Mac's":       strings.ReplaceAll(events, "\n", "\r"),
 	} {
 		if got := texts(all(t, "a.jsonl", text, 1)); strings.Join(got, "\n")+"\n" != events {

@@ -31,8 +31,6 @@ type source struct {
 	age, interval                                 time.Duration
 	precise, decode                               bool
 	textConfig
-	// notUTF8 has the names of the partly read files that recheckEncoding has left to the code page.
-	notUTF8 sync.Map
 	// locates is true if the records become rows, whose errors name the file and the line.
 	locates bool
 

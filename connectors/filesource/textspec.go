@@ -15,7 +15,7 @@ func textKeys() []configdef.Key {
 			Name: Encoding, Type: configdef.String, Default: encodingAuto, Importance: configdef.Medium, Group: group,
 			Example: "windows-1252", Check: checkEncoding,
 			Doc: "Encoding of JSON lines and CSV files: utf-8, utf-16, windows-1252, gb18030, shift_jis, … " +
-				"auto: Unicode only. A file whose bytes show UTF-8 or UTF-16 overrides a code page.",
+				"auto: UTF-8. A file's byte order mark overrides this key.",
 		},
 		{
 			Name: Separator, Type: configdef.String, Default: "auto", Importance: configdef.Medium, Group: group, Example: ";",
