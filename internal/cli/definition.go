@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/text/encoding/unicode"
@@ -88,6 +89,9 @@ func parseDefinition(file string, b []byte) (d definition, err error) {
 			return d, fault.New(fault.Invalid, "%s is not a YAML mapping: %v", file, err)
 		}
 	default:
+		if !utf8.Valid(b) { // the decoder would replace such bytes without an error
+			return d, fault.New(fault.Invalid, "%s is not valid UTF-8: save the file in that encoding", file)
+		}
 		dec := json.NewDecoder(bytes.NewReader(b))
 		dec.UseNumber()
 		if err := dec.Decode(&raw); err != nil {
