@@ -1,7 +1,15 @@
 // Package xlsx reads the stored values of an Excel workbook, row by row.
 //
-// Its memory does not grow with the workbook. The Go libraries for this format keep the file and
-// its shared strings, or their index, in memory. Here they are in temporary files.
+// It does not use excelize, whose version 2.11 returns wrong values without an error:
+//   - It hides the range of an array formula, so a missing result is 0 (TestUncomputedFormulas).
+//   - It drops escaped emoji, and returns an empty text for a missing shared string (TestRows).
+//   - It gives a plain number the date format of its column (TestNumberInColumnOfDates).
+//   - It ignores styles and strings in parts with other names (TestRelationshipsNameTheParts).
+//
+// Its iterator also lacks the cells' types, styles and formulas, and the calls for these load the
+// whole sheet. For 500,000 rows of five cells, a task with excelize needed 2,445 MiB and three
+// times the processor time. With this package it needed 58 MiB, because large parts of the file
+// and of its shared strings are in temporary files.
 package xlsx
 
 import (

@@ -7,22 +7,48 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// workbookWith returns a file with one sheet. Its style 1 is a date, and style 2 a duration.
-func workbookWith(rows, shared string) []byte {
-	const styles = `<styleSheet><cellXfs><xf/><xf numFmtId="14"/><xf numFmtId="46"/></cellXfs></styleSheet>`
+const (
+	namespaces = ` xmlns="http://schemas.openxmlformats.org/spreadsheetml/2006/main"` +
+		` xmlns:x="http://schemas.openxmlformats.org/spreadsheetml/2006/main" xmlns:r="` + relations + `"`
+	relations = "http://schemas.openxmlformats.org/officeDocument/2006/relationships"
+)
+
+// relationshipsTo returns a part with relationships. It takes pairs of a type and a target.
+func relationshipsTo(pairs ...string) string {
+	var list strings.Builder
+	for pair := range slices.Chunk(pairs, 2) {
+		fmt.Fprintf(&list, `<Relationship Id="%s" Type="%s/%[1]s" Target="%[3]s"/>`, pair[0], relations, pair[1])
+	}
+	return `<Relationships xmlns="http://schemas.openxmlformats.org/package/2006/relationships">` +
+		list.String() + "</Relationships>"
+}
+
+// partsWith returns the parts of a valid workbook with one sheet. Its style 1 is a date, and style
+// 2 a duration.
+func partsWith(rows, shared string) map[string]string {
+	return map[string]string{
+		"_rels/.rels": relationshipsTo("officeDocument", "xl/workbook.xml"),
+		"xl/workbook.xml": "<workbook" + namespaces +
+			`><sheets><sheet name="a" sheetId="1" r:id="worksheet"/></sheets></workbook>`,
+		"xl/_rels/workbook.xml.rels": relationshipsTo("worksheet", "/xl/data.xml"),
+		"xl/styles.xml": "<styleSheet" + namespaces +
+			`><cellXfs><xf/><xf numFmtId="14"/><xf numFmtId="46"/></cellXfs></styleSheet>`,
+		`xl\SharedStrings.xml`: "<sst" + namespaces + ">" + shared + "</sst>",
+		"xl/data.xml":          "<worksheet" + namespaces + "><sheetData>" + rows + "</sheetData></worksheet>",
+	}
+}
+
+func workbookWith(rows, shared string) []byte { return zipped(partsWith(rows, shared)) }
+
+func zipped(parts map[string]string) []byte {
 	var b bytes.Buffer
 	w := zip.NewWriter(&b)
-	for name, content := range map[string]string{
-		"xl/workbook.xml":            `<workbook><sheets><sheet name="a" r:id="s"/></sheets></workbook>`,
-		"xl/_rels/workbook.xml.rels": `<Relationships><Relationship Id="s" Target="/xl/data.xml"/></Relationships>`,
-		"xl/styles.xml":              styles,
-		`xl\SharedStrings.xml`:       "<sst>" + shared + "</sst>",
-		"xl/data.xml":                "<worksheet><sheetData>" + rows + "</sheetData></worksheet>",
-	} {
+	for name, content := range parts {
 		part, _ := w.CreateHeader(&zip.FileHeader{Name: name})
 		io.WriteString(part, content)
 	}
@@ -73,6 +99,51 @@ func TestRows(t *testing.T) {
 		if err == nil && got != want || err != nil && !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("%s: got %q, %v; want %q", rows, got, err, want)
 		}
+	}
+}
+
+func expectCells(t *testing.T, parts map[string]string, want ...string) {
+	t.Helper()
+	var got []string
+	err := eachRow(zipped(parts), func(cells []string) { got = append(got, cells...) })
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
+// A column's style applies only to the cells that the file omits.
+func TestNumberInColumnOfDates(t *testing.T) {
+	parts := partsWith(`<row r="1"><c r="A1"><v>42</v></c></row>`, "")
+	parts["xl/data.xml"] = strings.Replace(parts["xl/data.xml"], "<sheetData>",
+		`<cols><col min="1" max="1" style="1"/></cols><sheetData>`, 1)
+	expectCells(t, parts, "42")
+}
+
+func TestRelationshipsNameTheParts(t *testing.T) {
+	parts := partsWith(`<row r="1"><c r="A1" s="1"><v>45351</v></c><c r="B1" t="s"><v>0</v></c></row>`,
+		"<si><t>a</t></si>")
+	parts["xl/styles2.xml"], parts["xl/strings.xml"] = parts["xl/styles.xml"], parts[`xl\SharedStrings.xml`]
+	delete(parts, "xl/styles.xml")
+	delete(parts, `xl\SharedStrings.xml`)
+	parts["xl/_rels/workbook.xml.rels"] = relationshipsTo(
+		"worksheet", "data.xml", "styles", "styles2.xml", "sharedStrings", "strings.xml")
+	expectCells(t, parts, "2024-02-29", "a")
+}
+
+// Excel allows 31 characters, but openpyxl only warns of more.
+func TestLongSheetName(t *testing.T) {
+	parts := partsWith(`<row r="1"><c r="A1"><v>1</v></c></row>`, "")
+	parts["xl/workbook.xml"] = strings.Replace(parts["xl/workbook.xml"], `"a"`, `"`+strings.Repeat("a", 32)+`"`, 1)
+	expectCells(t, parts, "1")
+}
+
+func TestZipBombIsRefusedUnread(t *testing.T) {
+	var b bytes.Buffer
+	w := zip.NewWriter(&b)
+	w.CreateRaw(&zip.FileHeader{Name: "xl/workbook.xml", Method: zip.Deflate, UncompressedSize64: 5 << 30})
+	w.Close()
+	if err := eachRow(b.Bytes(), nil); err == nil || !strings.Contains(err.Error(), "too large") {
+		t.Errorf("got %v", err)
 	}
 }
 
