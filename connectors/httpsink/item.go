@@ -3,6 +3,7 @@ package httpsink
 import (
 	"encoding/base64"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"strconv"
 	"time"
@@ -178,13 +179,8 @@ func (t *task) cloudEvent(r *record.Record, it *item, key, value json.RawMessage
 	return append(append(append(b, `,"data":`...), value...), '}')
 }
 
-// appendText writes a string of JSON. Most need no escapes.
+// appendText writes a string of JSON.
 func appendText(b []byte, s string) []byte {
-	for i := range len(s) {
-		if c := s[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
-			quoted, _ := json.Marshal(s) // of a string: it never fails
-			return append(b, quoted...)
-		}
-	}
-	return append(append(append(b, '"'), s...), '"')
+	b, _ = jsontext.AppendQuote(b, s) // invalid UTF-8 becomes U+FFFD
+	return b
 }

@@ -194,6 +194,8 @@ func eachJSON(typ byte, p []byte, f func(key []byte, typ byte, body []byte) erro
 	return nil
 }
 
+// appendJSONString quotes as the server does. Unlike jsontext.AppendQuote, it keeps bytes that are
+// not UTF-8: replacing them here would change the messages in topics.
 func appendJSONString(out, s []byte) []byte {
 	const hex = "0123456789abcdef"
 	out = append(out, '"')

@@ -74,3 +74,11 @@ func TestJSONText(t *testing.T) {
 		}
 	}
 }
+
+// The bytes of half a surrogate pair are not UTF-8, and must stay as they are.
+func TestJSONStringKeepsBytes(t *testing.T) {
+	t.Parallel()
+	if got, want := string(appendJSONString(nil, []byte("\b\xed\xa0\x80"))), "\"\\b\xed\xa0\x80\""; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -286,6 +286,8 @@ func unquote(text []byte) (out []byte, n int, ok bool) {
 	return nil, 0, false
 }
 
+// appendQuoted writes a string of JSON. The result is a value in topics, so a line feed must stay
+// \u000a, where jsontext.AppendQuote writes \n.
 func appendQuoted(dst, text []byte) []byte {
 	dst = append(dst, '"')
 	for _, c := range text {

@@ -3,6 +3,7 @@ package mapping
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"math"
@@ -10,11 +11,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
+
+	"github.com/millrace/millrace/internal/format/jsonscan"
 )
 
 // object is a JSON object with its members in order. It is its text until a member is asked for, and has no text any more once it is another
@@ -57,7 +59,10 @@ func value(raw []byte) ref.Val {
 		return &object{raw: raw}
 	case '[':
 		var list []ref.Val
-		each(raw, func(item []byte) { list = append(list, value(item)) })
+		s := jsonscan.Scanner{JSON: raw}
+		for more := s.Take('[') && !s.Take(']'); more; more = s.Take(',') {
+			list = append(list, value(s.Value()))
+		}
 		return types.NewRefValList(types.DefaultTypeAdapter, list)
 	case '"':
 		return types.String(unquote(raw))
@@ -96,64 +101,22 @@ func digitsOf(s string) string {
 	return strings.Trim(strings.Replace(s, ".", "", 1), "-0")
 }
 
+// unquote returns the text of a string of sound JSON. Invalid UTF-8 becomes U+FFFD.
 func unquote(raw []byte) string {
-	if bytes.IndexByte(raw, '\\') < 0 && utf8.Valid(raw) {
-		return string(raw[1 : len(raw)-1])
-	}
-	var s string
-	_ = json.Unmarshal(raw, &s) // sound JSON
-	return s
-}
-
-// each cuts an object or array, which is sound JSON, at the commas of its outermost level.
-func each(raw []byte, item func([]byte)) {
-	depth, from := 0, 0
-	for i := 0; i < len(raw); i++ {
-		switch raw[i] {
-		case '"':
-			i = stringEnd(raw, i) - 1
-		case '{', '[':
-			if depth++; depth == 1 {
-				from = i + 1
-			}
-		case ',':
-			if depth == 1 {
-				item(bytes.TrimSpace(raw[from:i]))
-				from = i + 1
-			}
-		case '}', ']':
-			if depth--; depth == 0 {
-				if last := bytes.TrimSpace(raw[from:i]); len(last) > 0 {
-					item(last)
-				}
-				return
-			}
-		}
-	}
-}
-
-// stringEnd is where the string that begins at i has ended.
-func stringEnd(raw []byte, i int) int {
-	for {
-		i += 1 + bytes.IndexByte(raw[i+1:], '"')
-		slashes := 0
-		for raw[i-1-slashes] == '\\' {
-			slashes++
-		}
-		if slashes%2 == 0 {
-			return i + 1
-		}
-	}
+	var short [64]byte
+	text, _ := jsontext.AppendUnquote(short[:0], raw)
+	return string(text)
 }
 
 func (o *object) look() []member {
 	if !o.cut && o.raw != nil {
 		o.members = make([]member, 0, 16)
-		each(o.raw, func(item []byte) {
-			end := stringEnd(item, 0)
-			colon := end + bytes.IndexByte(item[end:], ':')
-			o.members = append(o.members, member{name: unquote(item[:end]), raw: bytes.TrimSpace(item[colon+1:])})
-		})
+		s := jsonscan.Scanner{JSON: o.raw}
+		for more := s.Take('{') && !s.Take('}'); more; more = s.Take(',') {
+			name := unquote(s.Value())
+			s.Take(':')
+			o.members = append(o.members, member{name: name, raw: s.Value()})
+		}
 		o.cut = true
 	}
 	return o.members
@@ -365,18 +328,14 @@ func encode(b []byte, v ref.Val) ([]byte, error) {
 	}
 }
 
-// quote appends text as JSON.
+// quote appends text as encoding/json does without its escapes for HTML.
 func quote(b []byte, s string) []byte {
-	for i := range len(s) {
-		if c := s[i]; c < 0x20 || c == '"' || c == '\\' || c >= 0x80 {
-			var buf bytes.Buffer
-			e := json.NewEncoder(&buf)
-			e.SetEscapeHTML(false)
-			_ = e.Encode(s) // text always encodes
-			return append(b, bytes.TrimSuffix(buf.Bytes(), []byte("\n"))...)
-		}
+	start := len(b)
+	b, _ = jsontext.AppendQuote(b, s) // invalid UTF-8 becomes U+FFFD
+	// AppendQuote does not escape U+2028 and U+2029, which begin with this byte.
+	const separatorLead = 0xe2
+	if strings.IndexByte(s, separatorLead) >= 0 {
+		b, _ = jsontext.AppendFormat(b[:start], b[start:], jsontext.EscapeForJS(true))
 	}
-	b = append(b, '"')
-	b = append(b, s...)
-	return append(b, '"')
+	return b
 }

@@ -32,7 +32,7 @@ var (
 		"internal/network/backoff", "internal/network/httpclient", "internal/network/dbaccess", "internal/verify/contract",
 		"internal/pipeline/spread",
 		"internal/pipeline/guard", "internal/api/recordfault", "internal/format/versioned", "internal/format/interval",
-		"internal/network/idle", "internal/function/exprcolumns", "internal/network/dbsession",
+		"internal/network/idle", "internal/function/exprcolumns", "internal/network/dbsession", "internal/format/jsonscan",
 	}
 	// byContract are the packages that work with all connectors, and may know none of them.
 	byContract = []string{"internal/pipeline/...", "internal/verify/..."}

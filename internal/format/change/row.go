@@ -175,7 +175,8 @@ var needsEscape = func() (table [256]bool) {
 	return table
 }()
 
-// appendQuoted writes the same bytes as json.Marshal.
+// appendQuoted writes the same bytes as json.Marshal. jsontext.AppendQuote lacks its escapes for
+// HTML, and with a search for these it needs three times the instructions for plain texts.
 func appendQuoted[T string | []byte](dst []byte, text T) []byte {
 	for i := range len(text) {
 		if needsEscape[text[i]] {

@@ -3,9 +3,11 @@ package convert
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"strconv"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/jsonscan"
 )
 
 // canalKnown appends the records of a message that knownRows can read.
@@ -55,9 +57,9 @@ func (d *Decoder) knownRows(topic string, value []byte) (Rows, bool) {
 			return Rows{}, false
 		}
 	}
-	old := scanner{b: m[memberOld]}
+	old := jsonscan.Scanner{JSON: m[memberOld]}
 	hasOld := len(m[memberOld]) > 0 && m[memberOld][0] == '['
-	if hasOld && !old.take('[') || !hasOld && m[memberOld] != nil && string(m[memberOld]) != "null" {
+	if hasOld && !old.Take('[') || !hasOld && m[memberOld] != nil && string(m[memberOld]) != "null" {
 		return Rows{}, false
 	}
 	d.source, d.images = src, d.images[:0]
@@ -65,7 +67,7 @@ func (d *Decoder) knownRows(topic string, value []byte) (Rows, bool) {
 		x := Images{Row: row}
 		if op == record.OpUpdate {
 			x.Before = d.slab.clone(row)
-			if hasOld && (!d.fastRow(t, &old, x.Before) || !old.more(']')) {
+			if hasOld && (!d.fastRow(t, &old, x.Before) || !old.More(']')) {
 				return Rows{}, false
 			}
 		}
@@ -76,14 +78,14 @@ func (d *Decoder) knownRows(topic string, value []byte) (Rows, bool) {
 }
 
 // fastRows reads an array of rows. They are good until the next call.
-func (d *Decoder) fastRows(t *record.Table, s *scanner) ([]record.Row, bool) {
-	if !s.take('[') {
+func (d *Decoder) fastRows(t *record.Table, s *jsonscan.Scanner) ([]record.Row, bool) {
+	if !s.Take('[') {
 		return nil, false
 	}
 	d.rows = d.rows[:0]
-	for !s.take(']') {
+	for !s.Take(']') {
 		row := d.slab.row(len(t.Columns))
-		if !d.fastRow(t, s, row) || !s.more(']') {
+		if !d.fastRow(t, s, row) || !s.More(']') {
 			return nil, false
 		}
 		d.rows = append(d.rows, row)
@@ -115,12 +117,12 @@ func (d *Decoder) learn(value []byte) bool {
 }
 
 // fastRow reads an object of a table's columns into row. They mostly come in the table's order.
-func (d *Decoder) fastRow(t *record.Table, s *scanner, row record.Row) bool {
-	if !s.take('{') {
+func (d *Decoder) fastRow(t *record.Table, s *jsonscan.Scanner, row record.Row) bool {
+	if !s.Take('{') {
 		return false
 	}
-	for next := 0; !s.take('}'); next++ {
-		name, ok := s.member()
+	for next := 0; !s.Take('}'); next++ {
+		name, ok := s.Member()
 		if !ok {
 			return false
 		}
@@ -129,7 +131,7 @@ func (d *Decoder) fastRow(t *record.Table, s *scanner, row record.Row) bool {
 				return false
 			}
 		}
-		if row[next], ok = d.nextDatum(&t.Columns[next], s); !ok || !s.more('}') {
+		if row[next], ok = d.nextDatum(&t.Columns[next], s); !ok || !s.More('}') {
 			return false
 		}
 	}
@@ -137,11 +139,11 @@ func (d *Decoder) fastRow(t *record.Table, s *scanner, row record.Row) bool {
 }
 
 // nextDatum reads the scanner's next value.
-func (d *Decoder) nextDatum(c *record.Column, s *scanner) (record.Datum, bool) {
-	if text, plain := s.plain(); plain {
+func (d *Decoder) nextDatum(c *record.Column, s *jsonscan.Scanner) (record.Datum, bool) {
+	if text, plain := s.Plain(); plain {
 		return d.plainDatum(c, text)
 	}
-	return d.otherDatum(c, s.value())
+	return d.otherDatum(c, s.Value())
 }
 
 // columnNamed returns the index of a column, or -1. slices.IndexFunc would copy each column.
@@ -192,12 +194,12 @@ func (d *Decoder) otherDatum(c *record.Column, raw []byte) (record.Datum, bool) 
 	if string(raw) == "null" {
 		return record.Null(), true
 	}
-	if text, ok := unquote(raw); ok {
-		switch c.Family {
-		case record.FamilyUnknown, record.FamilyChar, record.FamilyVarchar, record.FamilyText, record.FamilyJSON:
+	switch c.Family {
+	case record.FamilyUnknown, record.FamilyChar, record.FamilyVarchar, record.FamilyText, record.FamilyJSON:
+		if text, err := jsontext.AppendUnquote(make([]byte, 0, len(raw)), raw); err == nil {
 			return record.Text(text), true
-		default:
 		}
+	default:
 	}
 	if !json.Valid(raw) {
 		return record.Datum{}, false
@@ -240,24 +242,24 @@ type canalFields [memberCount][]byte
 // read finds the members of a message, and appends the places of the varying values. It returns
 // false unless the message is an object with data and types.
 func (m *canalFields) read(value []byte, varying []valueSpan) ([]valueSpan, bool) {
-	s := scanner{b: value}
-	if !s.take('{') {
+	s := jsonscan.Scanner{JSON: value}
+	if !s.Take('{') {
 		return nil, false
 	}
-	for !s.take('}') {
-		name, ok := s.member()
+	for !s.Take('}') {
+		name, ok := s.Member()
 		if !ok {
 			return nil, false
 		}
-		member, raw := membersByName[string(name)], s.value()
+		member, raw := membersByName[string(name)], s.Value()
 		m[member] = raw
 		if member < memberDatabase {
-			varying = append(varying, valueSpan{from: s.at - len(raw), to: s.at, member: member})
+			varying = append(varying, valueSpan{from: s.At - len(raw), to: s.At, member: member})
 		}
-		if raw == nil || !s.more('}') {
+		if raw == nil || !s.More('}') {
 			return nil, false
 		}
 	}
-	s.space()
-	return varying, s.at == len(s.b) && m[memberData] != nil && m[memberMySQLType] != nil
+	s.Space()
+	return varying, s.At == len(s.JSON) && m[memberData] != nil && m[memberMySQLType] != nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/jsonscan"
 )
 
 // canalFrame has the bytes that the Canal messages of a table repeat: the names of the members, and
@@ -73,27 +74,27 @@ func (d *Decoder) readFramed(m *canalRead, topic string, message []byte) bool {
 	if m.table == nil {
 		return false
 	}
-	s, compared := scanner{b: message}, 0
+	s, compared := jsonscan.Scanner{JSON: message}, 0
 	for _, gap := range f.gaps {
-		if !bytes.HasPrefix(message[s.at:], f.text[compared:gap.at]) {
+		if !bytes.HasPrefix(message[s.At:], f.text[compared:gap.at]) {
 			return false
 		}
-		s.at += gap.at - compared
+		s.At += gap.at - compared
 		compared = gap.at
-		s.space()
-		from := s.at
+		s.Space()
+		from := s.At
 		var ok bool
 		if gap.member == memberData {
 			m.rows, ok = d.fastRows(m.table, &s)
 		} else {
-			ok = s.value() != nil
+			ok = s.Value() != nil
 		}
 		if !ok {
 			return false
 		}
-		m.fields[gap.member] = message[from:s.at]
+		m.fields[gap.member] = message[from:s.At]
 	}
-	return bytes.Equal(message[s.at:], f.text[compared:])
+	return bytes.Equal(message[s.At:], f.text[compared:])
 }
 
 // readUnframed reads a message that readFramed has not matched, and keeps its frame for the next
@@ -122,7 +123,7 @@ func (d *Decoder) readUnframed(m *canalRead, topic string, message []byte) bool 
 	}
 	hasRows := m.rows != nil && m.table == table && bytes.Equal(m.fields[memberData], fields[memberData])
 	if !hasRows {
-		m.rows, ok = d.fastRows(table, &scanner{b: fields[memberData]})
+		m.rows, ok = d.fastRows(table, &jsonscan.Scanner{JSON: fields[memberData]})
 	}
 	m.fields, m.table = fields, table
 	d.keepFrame(topic, message, varying)

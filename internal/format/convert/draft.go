@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/arena"
+	"github.com/millrace/millrace/internal/format/jsonscan"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -136,7 +137,7 @@ func (d *Decoder) draftRow(m *canalRows, t *record.Table, values, others, base r
 			continue
 		case !d.staysEqual(&v, from, to, m.options):
 			d.scratch = appendCanalValue(d.scratch[:0], from, v, m.options)
-			s := scanner{b: append(d.slab.texts.Take(len(d.scratch))[:0], d.scratch...)}
+			s := jsonscan.Scanner{JSON: append(d.slab.texts.Take(len(d.scratch))[:0], d.scratch...)}
 			if v, ok = d.nextDatum(to, &s); !ok {
 				return nil, false
 			}

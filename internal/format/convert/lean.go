@@ -1,17 +1,21 @@
 package convert
 
-import "iter"
+import (
+	"iter"
+
+	"github.com/millrace/millrace/internal/format/jsonscan"
+)
 
 // FlatKeyNames returns the member names of a key that a lean decoder has left out.
 func FlatKeyNames(key []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		s := scanner{b: key}
-		for ok := s.take('{'); ok && !s.take('}'); ok = s.more('}') {
-			name, _ := plainString(s.value())
-			if !s.take(':') || !yield(name) {
+		s := jsonscan.Scanner{JSON: key}
+		for ok := s.Take('{'); ok && !s.Take('}'); ok = s.More('}') {
+			name, _ := plainString(s.Value())
+			if !s.Take(':') || !yield(name) {
 				return
 			}
-			s.value()
+			s.Value()
 		}
 	}
 }

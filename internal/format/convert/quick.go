@@ -1,50 +1,21 @@
 package convert
 
 import (
+	"bytes"
 	"encoding/json"
 	"unicode/utf8"
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/arena"
+	"github.com/millrace/millrace/internal/format/jsonscan"
 )
 
-// unquote returns the text of a JSON string with escapes; false: it is something else, or it has an escape by number,
-// which encoding/json reads. Texts with JSON in them are full of escapes, and encoding/json takes three times as long.
-func unquote(raw []byte) ([]byte, bool) {
-	if len(raw) < 2 || raw[0] != '"' || raw[len(raw)-1] != '"' || !utf8.Valid(raw) {
+// plainString returns the text of a JSON string without escapes; false: it is something else.
+func plainString(raw []byte) ([]byte, bool) {
+	if len(raw) < 2 || raw[0] != '"' || bytes.IndexByte(raw, '\\') >= 0 {
 		return nil, false
 	}
-	raw = raw[1 : len(raw)-1]
-	out := make([]byte, 0, len(raw))
-	for i := 0; i < len(raw); i++ {
-		c := raw[i]
-		if c < ' ' || c == '"' {
-			return nil, false
-		}
-		if c == '\\' {
-			if i++; i == len(raw) {
-				return nil, false
-			}
-			switch raw[i] {
-			case '"', '\\', '/':
-				c = raw[i]
-			case 'n':
-				c = '\n'
-			case 't':
-				c = '\t'
-			case 'r':
-				c = '\r'
-			case 'b':
-				c = '\b'
-			case 'f':
-				c = '\f'
-			default:
-				return nil, false
-			}
-		}
-		out = append(out, c)
-	}
-	return out, true
+	return raw[1 : len(raw)-1], true
 }
 
 // flatObject reads an object of integers and plain strings, as keys of records are; false: it is something else.
@@ -55,19 +26,19 @@ func flatObject(b []byte) (map[string]any, bool) {
 
 // flatMembers is flatObject into a map. With a nil one it only checks.
 func flatMembers(b []byte, out map[string]any) bool {
-	s := scanner{b: b}
-	if !s.take('{') || !utf8.Valid(b) {
+	s := jsonscan.Scanner{JSON: b}
+	if !s.Take('{') || !utf8.Valid(b) {
 		return false
 	}
-	for !s.take('}') {
-		name, ok := plainText(s.value())
-		if !ok || !s.take(':') {
+	for !s.Take('}') {
+		name, ok := plainText(s.Value())
+		if !ok || !s.Take(':') {
 			return false
 		}
-		raw := s.value()
+		raw := s.Value()
 		text, ok := plainText(raw)
 		switch {
-		case !ok && !isInteger(raw), !s.more('}'):
+		case !ok && !isInteger(raw), !s.More('}'):
 			return false
 		case out == nil:
 		case ok:
@@ -76,8 +47,8 @@ func flatMembers(b []byte, out map[string]any) bool {
 			out[string(name)] = json.Number(string(raw))
 		}
 	}
-	s.space()
-	return s.at == len(b)
+	s.Space()
+	return s.At == len(b)
 }
 
 // plainText is plainString for texts that nobody has checked.

@@ -21,7 +21,9 @@ func appendJSONString(dst []byte, s string) []byte {
 	return appendJSONBytes(dst, unsafe.Slice(unsafe.StringData(s), len(s)))
 }
 
-// appendJSONBytes writes UTF-8 text as a JSON string. Only what JSON demands is escaped; what is no UTF-8 becomes U+FFFD.
+// appendJSONBytes writes UTF-8 text as a JSON string. It escapes only what JSON demands, and writes
+// invalid bytes as \ufffd. jsontext.AppendQuote spells these, backspace and form feed differently,
+// which would move keys to other partitions. It also needs 21% more instructions for typical values.
 func appendJSONBytes(dst, s []byte) []byte {
 	dst = append(dst, '"')
 	for {

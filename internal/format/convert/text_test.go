@@ -30,6 +30,9 @@ func TestJSONText(t *testing.T) {
 	if got := string(appendJSONBytes(nil, []byte("a\xffb\xc3"))); got != `"a\ufffdb\ufffd"` {
 		t.Errorf("no UTF-8 is written as %s", got)
 	}
+	if got := string(appendJSONString(nil, "\b\f\n")); got != `"\u0008\u000c\n"` {
+		t.Errorf("control characters are written as %s", got)
+	}
 }
 
 // A byte that must be escaped is found at each place of a word, whatever stands around it.
