@@ -23,7 +23,7 @@ func appendJSONString(dst []byte, s string) []byte {
 
 // appendJSONBytes writes UTF-8 text as a JSON string. It escapes only what JSON demands, and writes
 // invalid bytes as \ufffd. jsontext.AppendQuote spells these, backspace and form feed differently,
-// which would move keys to other partitions. It also needs 21% more instructions for typical values.
+// which would move keys to other partitions. It also needs 21% more instructions for short texts.
 func appendJSONBytes(dst, s []byte) []byte {
 	dst = append(dst, '"')
 	for {
