@@ -82,6 +82,11 @@ func parseDefinition(file string, b []byte) (d definition, err error) {
 		if d.config, odd = config.Properties(string(b)); odd > 0 {
 			return d, fault.New(fault.Invalid, "%s: line %d is not key=value", file, odd)
 		}
+		for key, value := range d.config { // comments may be in any encoding
+			if !utf8.ValidString(key) || !utf8.ValidString(value) {
+				return d, fault.New(fault.Invalid, "%s: %q is not valid UTF-8: save the file in that encoding", file, key)
+			}
+		}
 		d.name = d.config["name"]
 		return d, nil
 	case ".yaml", ".yml":

@@ -27,6 +27,7 @@ func TestParseDefinition(t *testing.T) {
 		{file: "utf16.json", text: "\xff\xfe{\x00}\x00", want: definition{config: map[string]string{}}},
 		{file: "b.json", text: `{"name":"a","initial-state":"STOPPED","config":{}}`, err: `unknown field "initial-state"`},
 		{file: "b.json", text: "{\"name\":\"K\xf6ln\"}", err: "is not valid UTF-8"},
+		{file: "b.properties", text: "# K\xf6ln\nname=K\xf6ln\n", err: `"name" is not valid UTF-8`},
 		{file: "b.yaml", text: "name: K\xf6ln\n", err: "UTF-8"},
 		{file: "b.json", text: `{"name":7,"config":{}}`, err: "name must be text"},
 		{file: "b.json", text: `{"topics":["a"]}`, err: `the value of "topics" must be`},
