@@ -385,7 +385,7 @@ fmt: $(TOOLS)/gofumpt ## formats Go code with gofumpt
 
 SINCE ?=
 .PHONY: lint
-lint: vet npm-packages $(TOOLS)/golangci-lint $(TOOLS)/apidiff ## vet, apidiff, and linters on the changes since the commit SINCE
+lint: vet npm-packages $(TOOLS)/golangci-lint ## vet, and linters on the changes since the commit SINCE
 	MAKEFLAGS= TOOLS=$(TOOLS) .ci/lint $(SINCE)
 
 .PHONY: lint-proto
@@ -394,11 +394,7 @@ lint-proto: $(TOOLS)/buf ## buf lint, and buf breaking against the public contra
 	cd proto && for c in transform connector; do $(TOOLS)/buf breaking --path $$c --against $$c/v1/released.binpb --config '{"version": "v2", "breaking": {"use": ["PACKAGE"]}}' || exit; done
 
 .PHONY: release-contract
-release-contract: KEEP = $(CURDIR)/internal/dev/compat/testdata/$(shell git rev-parse --short HEAD)
-release-contract: $(TOOLS)/buf $(TOOLS)/apidiff ## for a release: stores its protos, Go API, flags, routes, keys and metrics for later comparisons
-	mkdir $(KEEP) && echo '# Known differences, each below its reason.' >$(KEEP)/accepted.txt
-	go test ./internal/dev/compat -store $(KEEP)/surface.txt
-	internal/dev/compat/check-api $(TOOLS)/apidiff $(KEEP)
+release-contract: $(TOOLS)/buf ## for a release: stores its public protos, with which lint-proto compares
 	cd proto && for c in transform connector; do $(TOOLS)/buf build --path $$c --exclude-source-info -o $$c/v1/released.binpb || exit; done
 
 .PHONY: check

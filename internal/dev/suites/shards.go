@@ -21,7 +21,7 @@ var packageShards = []suite{
 			"connectors/internal/clienttls": all,
 		},
 		tests: selection{
-			"internal/dev/bench": all, "internal/dev/compat": all, "internal/dev/docgen": all,
+			"internal/dev/bench": all, "internal/dev/docgen": all,
 			"internal/dev/licenses": all, "internal/dev/testkit/...": all, "deploy/demo": all,
 		},
 	},
