@@ -117,10 +117,6 @@ type TableEvent struct {
 
 // Shortfall describes deletes that come from no log, and whose share of a copy only its sink can judge.
 type Shortfall struct {
-	// RowsMax has, by the sink's name, the most rows that the deletes can remove from its copy.
-	//
-	// Deprecated: Sinks count these rows themselves, and Millrace's sources leave it empty.
-	RowsMax map[string]int64 `json:"rows_max"`
 	// Of is the number of rows that the source had before the deletes, or 0 if that is unknown.
 	Of int64 `json:"of,omitempty"`
 }

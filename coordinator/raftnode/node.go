@@ -189,11 +189,6 @@ func (n *Node) electIfAlone() error {
 // Fresh reports whether the data directory held nothing when the node was made.
 func (n *Node) Fresh() bool { return n.fresh }
 
-// Grown does nothing.
-//
-// Deprecated: the timeouts no longer depend on the size of the group.
-func (n *Node) Grown() error { return nil }
-
 // Propose stores a command and returns what it came to on this node.
 func (n *Node) Propose(ctx context.Context, c *commandv1.Command) (state.Result, error) {
 	if c.GetKind() == nil {

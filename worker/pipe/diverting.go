@@ -121,7 +121,7 @@ func (p *Parking) call(ctx context.Context, in []kafka.Fetched) (out []Outcome, 
 			}
 		}
 	}
-	started, err := p.start(ctx, free, p.sequence, false)
+	started, err := p.Steps.start(ctx, free, p.sequence, false)
 	if err == nil {
 		err = p.await(ctx, started)
 	}

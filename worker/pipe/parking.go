@@ -36,8 +36,6 @@ type Parking struct {
 	Steps *Inline
 	// ownStep is the alias of the main step, if the task is that of a step's own connector.
 	ownStep string
-	// Apply may stand in for Steps. The task then waits for each call.
-	Apply ApplyFunc
 	// SourceMS, if set, is the source's time of the next messages. Their own timestamps are at most an hour old.
 	SourceMS int64
 	// accepts is false if new failures are left to errors.tolerance, and only earlier ones wait.

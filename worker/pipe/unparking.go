@@ -191,7 +191,7 @@ func (p *Parking) startEntries(ctx context.Context, d *drain, n int) error {
 	if len(in) == 0 {
 		return nil
 	}
-	started, err := p.start(ctx, in, d.sequence, true)
+	started, err := p.Steps.start(ctx, in, d.sequence, true)
 	if err != nil {
 		return err
 	}

@@ -25,13 +25,6 @@ func (f *Function) TakesSamples() bool { return f.sessions.latest().changes != n
 // TakesDrafts reports whether the function gets rows, and not the bytes of messages.
 func (f *Function) TakesDrafts() bool { return f.sessions.latest().changes != nil }
 
-// AcceptsRename reports whether function.renames.accepted has a name.
-//
-// Deprecated: Tasks read that key through the plan's Contract.
-func (f *Function) AcceptsRename(name string) bool {
-	return slices.Contains(f.opts.Renames, name) || slices.Contains(f.opts.Renames, "*")
-}
-
 // changeCaller converts the calls of a function that handles changes. Concurrent calls share its
 // codec, whose memory is recycled only while no call is open.
 type changeCaller struct {
