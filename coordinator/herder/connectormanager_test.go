@@ -52,9 +52,9 @@ func TestDeleteRespectsClaimOnOffsets(t *testing.T) {
 	if err := h.OffsetManager.claims.forChange(t.Context(), "lake"); err != nil {
 		t.Fatal(err)
 	}
-	wantFault(t, h.Delete(t.Context(), "lake"), fault.Conflict)
+	wantFault(t, h.ConnectorManager.Delete(t.Context(), "lake"), fault.Conflict)
 	h.OffsetManager.claims.release("lake")
-	if err := h.Delete(t.Context(), "lake"); err != nil || len(h.Names()) > 0 {
-		t.Errorf("got %v and the connectors %v", err, h.Names())
+	if err := h.ConnectorManager.Delete(t.Context(), "lake"); err != nil || len(h.ConnectorManager.Names()) > 0 {
+		t.Errorf("got %v and the connectors %v", err, h.ConnectorManager.Names())
 	}
 }

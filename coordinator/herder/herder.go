@@ -48,32 +48,32 @@ type Kafka struct {
 }
 
 // Herder connects the types that manage the cluster, one for each job, and runs their background
-// work. It embeds them, because earlier releases had their methods on Herder.
+// work. Callers name the part that they use.
 type Herder struct {
 	// Comparer compares tables for Compare; nil: this node cannot. Set it before the first request.
 	Comparer Comparer
 	// OutsideUsage counts the calls of comparisons, previews and trials.
 	OutsideUsage OutsideUsage
 
-	*BackupManager
-	*ChangeHistory
-	*ComparisonRunner
-	*ConfigValidator
-	*ConnectorManager
-	*Dashboard
-	*DeadLetterManager
-	*EventHistory
-	*FunctionManager
-	*KeyFollower
-	*LoadHistory
-	*NodeManager
-	*OffsetManager
-	*RecordSkipper
-	*RowTracer
-	*SourcePreviewer
-	*StatusReader
-	*TopicReader
-	*TrialRunner
+	BackupManager     *BackupManager
+	ChangeHistory     *ChangeHistory
+	ComparisonRunner  *ComparisonRunner
+	ConfigValidator   *ConfigValidator
+	ConnectorManager  *ConnectorManager
+	Dashboard         *Dashboard
+	DeadLetterManager *DeadLetterManager
+	EventHistory      *EventHistory
+	FunctionManager   *FunctionManager
+	KeyFollower       *KeyFollower
+	LoadHistory       *LoadHistory
+	NodeManager       *NodeManager
+	OffsetManager     *OffsetManager
+	RecordSkipper     *RecordSkipper
+	RowTracer         *RowTracer
+	SourcePreviewer   *SourcePreviewer
+	StatusReader      *StatusReader
+	TopicReader       *TopicReader
+	TrialRunner       *TrialRunner
 
 	pipelines    *pipeline.Service
 	fingerprints *fingerprints

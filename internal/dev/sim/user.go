@@ -43,15 +43,15 @@ func (r *run) operate(ctx context.Context) {
 	}
 }
 
-// herder manages connectors through a coordinator. It looks at their offsets, and must do that in the simulated
+// manager manages connectors through a coordinator. It looks at their offsets, and must do that in the simulated
 // network.
-func (u user) herder(l *coordinator.Coordinator) *herder.Herder {
-	return herder.New(l, herder.Kafka{Dial: u.r.net.host("user").dialKafka})
+func (u user) manager(l *coordinator.Coordinator) *herder.ConnectorManager {
+	return herder.New(l, herder.Kafka{Dial: u.r.net.host("user").dialKafka}).ConnectorManager
 }
 
 // meddle does one thing. Its error is of no interest: what was done or not shows in the state.
 func (u user) meddle(ctx context.Context, l *coordinator.Coordinator) {
-	h := u.herder(l)
+	m := u.manager(l)
 	name := connectorNames[u.rng.IntN(len(connectorNames))]
 	n := u.r.nodes[u.rng.IntN(len(u.r.nodes))].name
 	var what string
@@ -59,10 +59,10 @@ func (u user) meddle(ctx context.Context, l *coordinator.Coordinator) {
 	switch u.rng.IntN(6) {
 	case 0:
 		what = "restarts " + name
-		_, err = h.Restart(ctx, name, true, false)
+		_, err = m.Restart(ctx, name, true, false)
 	case 1:
 		what = "changes " + name
-		_, _, err = h.Put(ctx, name, u.r.configOf(name, strconv.Itoa(u.rng.Int())))
+		_, _, err = m.Put(ctx, name, u.r.configOf(name, strconv.Itoa(u.rng.Int())))
 	case 2:
 		what = "pauses " + name
 		err = u.target(ctx, l, name, commandv1.TargetState_TARGET_STATE_PAUSED)
@@ -71,7 +71,7 @@ func (u user) meddle(ctx context.Context, l *coordinator.Coordinator) {
 		err = u.target(ctx, l, name, commandv1.TargetState_TARGET_STATE_STOPPED)
 	case 4:
 		what = "deletes " + name
-		err = h.Delete(ctx, name)
+		err = m.Delete(ctx, name)
 	default:
 		what = "drains " + n
 		err = l.SetDrain(ctx, n, true)
@@ -80,10 +80,10 @@ func (u user) meddle(ctx context.Context, l *coordinator.Coordinator) {
 }
 
 func (u user) create(ctx context.Context, l *coordinator.Coordinator, name string) error {
-	_, err := u.herder(l).Create(ctx, name, u.r.configOf(name, ""), "")
+	_, err := u.manager(l).Create(ctx, name, u.r.configOf(name, ""), "")
 	return err
 }
 
 func (u user) target(ctx context.Context, l *coordinator.Coordinator, name string, t commandv1.TargetState) error {
-	return u.herder(l).SetTarget(ctx, name, t)
+	return u.manager(l).SetTarget(ctx, name, t)
 }
