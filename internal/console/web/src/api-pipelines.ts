@@ -64,8 +64,7 @@ export interface PipelineSummary {
   state: string
   tables: number
   problems: number
-  /** digest is missing while the leader has an earlier version. */
-  digest?: { lag_ms: number; proofs?: Record<string, number>; unproven?: number; proven_unix_ms?: number }
+  digest: { lag_ms: number; proofs?: Record<string, number>; unproven?: number; proven_unix_ms?: number }
 }
 
 /** System is a kind of source or target, as the node lists it. */
@@ -206,6 +205,7 @@ export interface PipelineStatus {
 
 export interface ParkedRow {
   target?: string
+  /** step is empty for a table that its copy has suspended. */
   step: string
   table: string
   key: string

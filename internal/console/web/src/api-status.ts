@@ -45,8 +45,7 @@ export interface Status extends PipelineStatus {
   problems: StatusProblem[]
   replays?: Replay[]
   saved_rows?: SavedRows[]
-  /** actions is missing while the leader runs an earlier release. */
-  actions?: {
+  actions: {
     copies?: string[]
     incomparable?: string[]
     replay?: string[]

@@ -1,7 +1,6 @@
 // What the page knows of the cluster: one stream of changes, which rests while nobody looks at the page.
 
 import { signal } from '@preact/signals'
-import { useEffect, useRef } from 'preact/hooks'
 import { get, own, type Brief, type Link, type Me, type OverviewChange, type Progress, type Revisions } from './api.ts'
 import { useChange } from './parts.tsx'
 import { covers } from './patterns.ts'
@@ -20,8 +19,6 @@ export const overview = signal<Overview | undefined>(undefined)
 export const progress = signal<Progress | undefined>(undefined)
 /** revisions are those of the same connector, or of the function that is looked at. */
 const revisions = signal<Revisions | undefined>(undefined)
-/** unrevised: the leader has an older version, which sends no revisions. */
-const unrevised = signal(false)
 /** away: the node does not answer; what the page shows is old. */
 export const away = signal(false)
 export const me = signal<Me>({ user: '', role: 'read', records: false })
@@ -69,7 +66,6 @@ function open(): void {
     overview.value = apply(first ? undefined : overview.value, change)
     if (change.progress) progress.value = change.progress
     if (change.revisions) revisions.value = change.revisions
-    if (first) unrevised.value = !!(change.progress || watchedFunction) && !change.revisions
     if (away.value) identify() // the node may have been away for this request, too, or have other logins now
     first = false
     away.value = false
@@ -107,13 +103,6 @@ export function tail(on: boolean): void {
 /** useRevision calls again whenever the stream says that an endpoint of the watched connector or function has news. */
 export function useRevision(endpoint: keyof Revisions, again: () => void): void {
   useChange(revisions.value?.[endpoint], again)
-  const latest = useRef(again)
-  latest.current = again
-  useEffect(() => {
-    if (!unrevised.value) return undefined
-    const timer = setInterval(() => document.hidden || latest.current(), 3000)
-    return () => clearInterval(timer)
-  }, [unrevised.value])
 }
 
 function identify(): void {

@@ -14,9 +14,6 @@ import { route, to } from './route.ts'
 import { gridOf, resultRank } from './table-grid.ts'
 import { texts } from './texts.ts'
 
-/** offersCutover is also true if a leader of an earlier release does not say. That leader refuses by itself. */
-export const offersCutover = (status: Status): boolean => status.actions?.cutover ?? true
-
 export function Checks({ status }: { status: Status }): JSX.Element {
   const t = texts.value.pipeline.checks
   const id = route.value.query.get('check')
@@ -30,7 +27,7 @@ export function Checks({ status }: { status: Status }): JSX.Element {
             {texts.value.compare}
           </button>
           <button onClick={() => (question.value = repairQuestion(status))}>{texts.value.repair}</button>
-          {offersCutover(status) && (
+          {status.actions.cutover && (
             <>
               <button onClick={() => confirmCutover(name, true)}>{t.prepare}</button>
               <button onClick={() => confirmCutover(name, false)}>{t.cutover}</button>

@@ -76,7 +76,7 @@ function List({ all }: { all: PipelineSummary[] }): JSX.Element {
           { name: t.stages.source, wide: true, show: ends('source') },
           { name: t.stages.target, wide: true, show: ends('target') },
           { name: t.stages.tables, number: true, show: (p) => number(p.tables) },
-          { name: t.lag, number: true, show: (p) => lagText(p.digest?.lag_ms) },
+          { name: t.lag, number: true, show: (p) => lagText(p.digest.lag_ms) },
           { name: t.verified, wide: true, show: (p) => <Proofs digest={p.digest} /> },
         ]}
       />
@@ -87,7 +87,7 @@ function List({ all }: { all: PipelineSummary[] }): JSX.Element {
 
 function Proofs({ digest }: Pick<PipelineSummary, 'digest'>): JSX.Element {
   const t = texts.value.pipeline
-  if (!digest?.proofs) return <span class="soft">{digest?.unproven ? t.notYet : '–'}</span>
+  if (!digest.proofs) return <span class="soft">{digest.unproven ? t.notYet : '–'}</span>
   const counts = Object.entries(digest.proofs)
     .sort(([a], [b]) => resultRank(a) - resultRank(b))
     .map(([result, n]) => `${t.results[result] ?? result} (${t.copyCount(number(n))})`)

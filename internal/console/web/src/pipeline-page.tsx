@@ -9,7 +9,7 @@ import { PipelineFunctions } from './function-load.tsx'
 import { may, me, overview } from './live.ts'
 import { Ago, Answered, attempt, duration, number, question, Table, useAnswer, useEvery } from './parts.tsx'
 import { Backlogs } from './pipeline-backlogs.tsx'
-import { Checks, offersCutover } from './pipeline-check.tsx'
+import { Checks } from './pipeline-check.tsx'
 import { Deliveries } from './pipeline-deliveries.tsx'
 import { FailedInputs } from './pipeline-failed-inputs.tsx'
 import { Leftovers, refreshMS, StateBadge } from './pipeline-parts.tsx'
@@ -77,12 +77,12 @@ function Tabs(view: View & { changed: () => void }): JSX.Element {
   const t = texts.value.pipeline
   const { name, spec, status } = view
   const connectors = [...(overview.value?.connectors.values() ?? [])].filter((c) => c.pipeline === name)
-  const hasCopies = !status.actions || status.actions.copies
-  const hasEvents = status.actions && status.tables.some((x) => !status.actions?.copies?.includes(x.target))
+  const hasCopies = status.actions.copies
+  const hasEvents = status.tables.some((x) => !status.actions.copies?.includes(x.target))
   const callers = [...(spec?.steps ?? []), ...(spec?.targets ?? []).flatMap((x) => [x, ...(x.steps ?? [])])]
   const hasFunctions = callers.some((x) => x.function)
-  const hasOriginals = spec && spec.sources.length > (status.actions?.incomparable?.length ?? 0)
-  const hasReplays = status.replays || (me.value.role === 'admin' && status.actions?.replay)
+  const hasOriginals = spec && spec.sources.length > (status.actions.incomparable?.length ?? 0)
+  const hasReplays = status.replays || (me.value.role === 'admin' && status.actions.replay)
   const parts = withWaitingTables(status.tables, judgedBy(status, connectors))
   const way = <Route name={name} spec={spec} connectors={parts} />
   // A long list of targets would push the tables off the first screen.
@@ -129,7 +129,7 @@ function Tabs(view: View & { changed: () => void }): JSX.Element {
       <nav class="tabs" aria-label={name}>
         {Object.keys(tabs).map((tab) => (
           <a key={tab} href={to(['pipelines', name, tab])} aria-current={tab === chosen ? 'page' : undefined}>
-            {t.tabs[tab === 'proof' && !offersCutover(status) ? 'compare' : tab]}
+            {t.tabs[tab === 'proof' && !status.actions.cutover ? 'compare' : tab]}
             {tab === 'incidents' && status.incidents && ` (${status.incidents.length})`}
           </a>
         ))}

@@ -16,7 +16,9 @@ import { texts } from './texts.ts'
 async function parkedRows(name: string, signal: AbortSignal): Promise<ParkedRow[]> {
   if (!me.value.records) return []
   try {
-    return (await get<{ rows: ParkedRow[] }>(pipelinePath(name, '/parked'), signal)).rows
+    const { rows } = await get<{ rows: ParkedRow[] }>(pipelinePath(name, '/parked'), signal)
+    // The status reports the tables that copies have suspended, and no retry or skip applies to them.
+    return rows.filter((row) => row.step)
   } catch (error) {
     // The role records can be limited to other pipelines.
     if (error instanceof Failure && error.status === 403) return []

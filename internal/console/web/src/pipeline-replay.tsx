@@ -31,7 +31,7 @@ async function startReplay(name: string, plan: Replay, acrossEdits: boolean): Pr
 
 export function Replays({ status }: { status: Status }): JSX.Element {
   const t = texts.value.pipeline.replay
-  const targets = status.actions?.replay
+  const targets = status.actions.replay
   return (
     <>
       <p>{t.text}</p>

@@ -68,7 +68,7 @@ export function Tables(p: { status: Status; spec?: PipelineSpec; changed: () => 
   const { name, actions } = status
   const admin = me.value.role === 'admin'
   const grid = gridOf(status.tables, stateRank)
-  const keepsCopies = (target: string): boolean => !actions || Boolean(actions.copies?.includes(target))
+  const keepsCopies = (target: string): boolean => Boolean(actions.copies?.includes(target))
   const run = (action: keyof typeof t.actions, table: string): void => {
     if (action === 'reload' || action === 'remove') question.value = tableQuestion(action, status, [table])
     else if (action === 'compare') void attempt(() => startCheck(name, { tables: [table] }))
@@ -83,7 +83,7 @@ export function Tables(p: { status: Status; spec?: PipelineSpec; changed: () => 
     )
     // A target of events can neither pause a table, nor be compared.
     const copied = [...cells.keys()].some(keepsCopies)
-    const comparable = [...cells.values()].some((x) => !actions?.incomparable?.includes(x.source))
+    const comparable = [...cells.values()].some((x) => !actions.incomparable?.includes(x.source))
     const paused = p.spec?.paused?.includes(table)
     return (
       <>

@@ -97,7 +97,7 @@ function groupParked(status: Status, rows: ParkedRow[]): ParkedGroup[] {
  * need the same message too, because a code such as task-failed has many causes.
  */
 export function groupProblems(status: Status, rows: ParkedRow[]): { groups: ProblemGroup[]; parked: ParkedGroup[] } {
-  const waiting = status.actions?.confirm ?? []
+  const waiting = status.actions.confirm ?? []
   const failed = rows.filter((row) => !row.slow)
   const parked = groupParked(status, failed)
   const merged = new Set(parked.flatMap((group) => group.problems))
@@ -126,7 +126,7 @@ export const concerns = (tables?: string[], table = ''): boolean => tables?.incl
 
 /** repairsIn returns the waiting repairs that an answer covers, the most destructive first. */
 export const repairsIn = (scopes: Partial<AnswerScope>[], status: Status): WaitingRepair[] =>
-  (status.actions?.confirm ?? [])
+  (status.actions.confirm ?? [])
     .filter((x) => scopes.some((s) => (s.target ?? x.target) === x.target && concerns(s.tables, x.table)))
     .sort((a, b) => b.deletes + b.overwrites - a.deletes - a.overwrites)
 

@@ -67,8 +67,7 @@ function TaskActions({ name, task }: { name: string; task: TaskProgress }): JSX.
       text,
       action,
       danger: !kept,
-      // Leaders of older versions reject the field, so a plain skip leaves it out.
-      run: () => ask('POST', own + connectorPath(name, '/skip'), { task: task.id, dead_letter: kept || undefined }),
+      run: () => ask('POST', own + connectorPath(name, '/skip'), { task: task.id, dead_letter: kept }),
     })
   return (
     <div class="actions">

@@ -339,17 +339,6 @@ test('a bad record goes to the dead letters, and open pages follow', patient, as
   await ask('DELETE', '/connectors/picky')
 })
 
-test('pages poll while a leader of an older version sends no revisions', patient, async (t) => {
-  const { connectors, links, ...rest } = await ask('GET', '/millrace/v1/overview')
-  const progress = await ask('GET', '/millrace/v1/connectors/orders/progress')
-  const body = `retry: 60000\ndata: ${JSON.stringify({ ...rest, connectors, links, gone: [], progress })}\n\n`
-  const page = await visit(t, admin)
-  await page.route(/overview\/stream/, (route) => route.fulfill({ contentType: 'text/event-stream', body }))
-  await page.goto(`${url}#/connectors/orders/events`)
-  await page.getByText('became the leader').waitFor()
-  await page.waitForRequest(/orders\/events$/)
-})
-
 test('a function is tried on real events, promoted and rolled back', patient, async (t) => {
   const folder = mkdtempSync(`${out}-numbers`)
   writeFileSync(`${folder}/numbers.jsonl`, '1\n2\n3\n')
