@@ -65,8 +65,7 @@ func pipelineRoutes() []route {
 		},
 		{
 			method: http.MethodGet, path: one + "/parked", handle: listParkedRows, out: ok(api.ParkedRows{}),
-			query: []param{{name: "copies", boolean: true, about: "true: also the tables that copies have suspended."}},
-			about: "The suspended rows and tables of steps and targets of events.",
+			about: "The rows and tables that steps and targets have suspended.",
 		},
 		{
 			method: http.MethodPost, path: one + "/parked", handle: retryParkedRows, in: api.ParkedAction{},
@@ -226,12 +225,7 @@ func syncPipeline(s *Server, r *http.Request) (int, any, error) {
 }
 
 func listParkedRows(s *Server, r *http.Request) (int, any, error) {
-	operations := s.opts.Herder.Pipelines().Operations
-	list := operations.Parked
-	if r.URL.Query().Get("copies") == "true" {
-		list = operations.Suspended
-	}
-	out, err := list(r.Context(), seg(r, 3))
+	out, err := s.opts.Herder.Pipelines().Operations.Suspended(r.Context(), seg(r, 3))
 	return http.StatusOK, out, err
 }
 

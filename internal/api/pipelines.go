@@ -289,7 +289,7 @@ type PipelineStatus struct {
 	Replays []Replay `json:"replays,omitempty"`
 	// Comparisons are the running comparisons and repairs.
 	Comparisons []RunningComparison `json:"comparisons,omitempty"`
-	// Actions is nil if the leader runs an earlier release.
+	// Actions says which actions apply to the pipeline.
 	Actions *PipelineActions `json:"actions,omitempty"`
 }
 
@@ -504,6 +504,7 @@ type ParkedRows struct {
 
 // ParkedRow is a row on which a step has failed. It has no values besides the key.
 type ParkedRow struct {
+	// Step is empty for a table that its copy has suspended. No retry or skip applies to it.
 	Step  string `json:"step"`
 	Table string `json:"table"`
 	Key   string `json:"key"`

@@ -77,15 +77,9 @@ func (c *Client) ChangeTable(ctx context.Context, pipeline string, in TableActio
 	return out, err
 }
 
-// ParkedRows lists the rows on which the steps of a pipeline have failed.
-func (c *Client) ParkedRows(ctx context.Context, pipeline string) (out *ParkedRows, err error) {
-	err = c.Do(ctx, http.MethodGet, pipelinePath(pipeline)+"/parked", nil, &out)
-	return out, err
-}
-
-// SuspendedRows is ParkedRows, and also lists the tables that copies have suspended.
+// SuspendedRows lists the rows and tables that the steps and targets of a pipeline have suspended.
 func (c *Client) SuspendedRows(ctx context.Context, pipeline string) (out *ParkedRows, err error) {
-	err = c.Do(ctx, http.MethodGet, pipelinePath(pipeline)+"/parked?copies=true", nil, &out)
+	err = c.Do(ctx, http.MethodGet, pipelinePath(pipeline)+"/parked", nil, &out)
 	return out, err
 }
 

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"io"
 	"time"
 
@@ -10,34 +9,19 @@ import (
 	"github.com/millrace/millrace/internal/api"
 )
 
-// rowLister is a method of the client that lists a pipeline's suspended rows.
-type rowLister func(c *api.Client, ctx context.Context, pipeline string) (*api.ParkedRows, error)
-
 func pipelineSuspendedCommand(c *client) *cobra.Command {
-	return suspendedCommand(c, "suspended", (*api.Client).SuspendedRows, "nothing is suspended")
-}
-
-// pipelineParkedCommand is the released name of pipeline suspended, with the released list.
-func pipelineParkedCommand(c *client) *cobra.Command {
-	cmd := suspendedCommand(c, "parked", (*api.Client).ParkedRows, "no row is parked")
-	cmd.Short = "The former name of pipeline suspended"
-	cmd.Long = cmd.Short + ". Its list leaves out the tables that copies have suspended."
-	return cmd
-}
-
-func suspendedCommand(c *client, name string, list rowLister, emptyList string) *cobra.Command {
-	cmd := &cobra.Command{Use: name, Short: "List, retry or skip the changes that wait after a failure"}
+	cmd := &cobra.Command{Use: "suspended", Short: "List, retry or skip the changes that wait after a failure"}
 	cmd.AddCommand(
 		&cobra.Command{
 			Use: "list PIPELINE", Short: "List the suspended tables and rows", Args: cobra.ExactArgs(1),
 			RunE: func(cmd *cobra.Command, args []string) error {
-				found, err := list(c.api(), cmd.Context(), args[0])
+				found, err := c.api().SuspendedRows(cmd.Context(), args[0])
 				if err != nil {
 					return err
 				}
 				return c.show(cmd, found, func(w io.Writer) {
 					if len(found.Rows) == 0 {
-						say(w, "%s\n", emptyList)
+						say(w, "nothing is suspended\n")
 					} else {
 						showParkedRows(w, found.Rows)
 					}

@@ -14,11 +14,14 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
+// parked returns the rows that wait for a step.
 func (n node) parked(pipeline string) (rows []string) {
 	var list api.ParkedRows
-	check(n.t, json.Unmarshal(output(n.t, n.pipeline("parked", "list", pipeline, "--json")), &list))
+	check(n.t, json.Unmarshal(output(n.t, n.pipeline("suspended", "list", pipeline, "--json")), &list))
 	for _, r := range list.Rows {
-		rows = append(rows, fmt.Sprintf("%s, %s %s, %d", r.Step, r.Table, r.Key, r.Waiting))
+		if r.Step != "" {
+			rows = append(rows, fmt.Sprintf("%s, %s %s, %d", r.Step, r.Table, r.Key, r.Waiting))
+		}
 	}
 	return rows
 }

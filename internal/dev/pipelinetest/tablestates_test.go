@@ -150,9 +150,6 @@ func (r tableRun) requireOrdersListed(began time.Time) {
 				row.Table, time.UnixMilli(row.SinceUnixMS), began)
 		}
 	}
-	if list := string(output(r.t, r.pipeline("parked", "list", "copy"))); list != "no row is parked\n" {
-		r.t.Errorf("the released list is:\n%s", list)
-	}
 	answer, err := r.pipeline("suspended", "skip", "copy", "orders").CombinedOutput()
 	if err == nil || !strings.Contains(string(answer), "has suspended table public.orders as a whole") {
 		r.t.Errorf("the skip returns %v: %s", err, answer)

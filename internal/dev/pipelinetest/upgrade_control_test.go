@@ -142,7 +142,7 @@ func (u controlUpgrade) continueWith(program string) {
 
 	u.awaitStatus("parks", "rows-parked")
 	u.awaitParked()
-	u.command("pipeline", "parked", "skip", "--row-key", "id=2", "parks", "shop.parks")
+	u.command("pipeline", "suspended", "skip", "--row-key", "id=2", "parks", "shop.parks")
 	awaitRows(u.t, u.copies, "SELECT id, v FROM parks", "1 witness", "2 good", "3 later")
 
 	u.wait("inferred")
