@@ -243,15 +243,9 @@ func (s *Server) Describe(context.Context, *transformv1.DescribeRequest) (*trans
 	return d, nil
 }
 
-func (s *Server) configure(ctx context.Context, c *transformv1.Configure) *transformv1.Configured {
-	if s.Function.OnChange != nil && !c.Changes {
-		return &transformv1.Configured{Error: "this worker is too old for OnChange: upgrade it"}
-	}
+func (s *Server) configure(ctx context.Context) *transformv1.Configured {
 	if f := &s.Function; f.OnTransaction != nil && f.OnChange != nil {
 		return &transformv1.Configured{Error: "the function has both OnChange and OnTransaction: remove one"}
-	}
-	if s.Function.OnTransaction != nil && !c.Transactions {
-		return &transformv1.Configured{Error: "this worker is too old for OnTransaction: upgrade it"}
 	}
 	if s.Function.Init != nil {
 		if err := s.Function.Init(ctx, ConfigOf(ctx)); err != nil {

@@ -158,7 +158,7 @@ func TestReasonNotUTF8(t *testing.T) {
 	}}
 	var was original
 	got := []string{
-		s.configure(t.Context(), nil).Error,
+		s.configure(t.Context()).Error,
 		s.one(t.Context(), &transformv1.Record{Value: []byte{}}, &was).Reason,
 		s.one(t.Context(), &transformv1.Record{}, &was).Reason,
 	}

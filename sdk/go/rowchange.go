@@ -1,7 +1,6 @@
 package millrace
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -73,7 +72,7 @@ func (c RowChange) Snapshot() bool {
 func changeOf(in *transformv1.Change, given []any) (RowChange, []any) {
 	c := RowChange{
 		ID: in.Id, Op: in.Op, Schema: in.Schema, Table: in.Table, Sample: in.Sample,
-		Origin: cmp.Or(in.Origin, OriginLog), Transaction: in.Transaction, Context: contextOf(in.Context),
+		Origin: in.Origin, Transaction: in.Transaction, Context: contextOf(in.Context),
 		Traceparent: in.Traceparent,
 	}
 	c.Before, _ = valuesOf(in.Before, given)
@@ -83,7 +82,7 @@ func changeOf(in *transformv1.Change, given []any) (RowChange, []any) {
 	}
 	// Key and Changed share one allocation.
 	names, keyEnd := append(make([]string, 0, len(in.Key)+len(in.Row)), in.Key...), len(in.Key)
-	if in.Op == Insert || in.Op == Update && in.Origin == "" { // an older worker does not tell the columns
+	if in.Op == Insert {
 		for _, f := range in.Row {
 			names = append(names, f.Name)
 		}

@@ -115,7 +115,7 @@ func (a *applyStream) configure(ctx context.Context, c *transformv1.Configure) {
 	if c.ChangeTimeoutMs > 0 {
 		go a.lanes.watch(ctx, time.Duration(c.ChangeTimeoutMs)*time.Millisecond, c.Restarts)
 	}
-	configured := &transformv1.ApplyResponse_Configured{Configured: a.server.configure(ctx, c)}
+	configured := &transformv1.ApplyResponse_Configured{Configured: a.server.configure(ctx)}
 	a.respond(ctx, &transformv1.ApplyResponse{Kind: configured}, nil)
 }
 

@@ -657,7 +657,7 @@ type Configure struct {
 	// Names of the connector and the task, for the function's own logs.
 	Connector string `protobuf:"bytes,2,opt,name=connector,proto3" json:"connector,omitempty"`
 	Task      int32  `protobuf:"varint,3,opt,name=task,proto3" json:"task,omitempty"`
-	// The worker knows ChangeOptions. A function that needs them refuses the config of an older worker.
+	// Always true. Deployed functions with ChangeOptions may refuse a config without it.
 	Changes bool `protobuf:"varint,4,opt,name=changes,proto3" json:"changes,omitempty"`
 	// The worker discards the results, so the function should accept any value that its handler returns.
 	Destination bool `protobuf:"varint,5,opt,name=destination,proto3" json:"destination,omitempty"`
@@ -669,7 +669,7 @@ type Configure struct {
 	// The worker can restart the process. If a handler still runs one second after its cancellation, the function then
 	// reports it as late, and the stream is stuck: see BatchResult.stuck. Otherwise the function waits for the handler.
 	Restarts bool `protobuf:"varint,8,opt,name=restarts,proto3" json:"restarts,omitempty"`
-	// The worker sends whole transactions. A function that needs them refuses a config without this field.
+	// The worker sends whole transactions, because ChangeOptions.transactions asks for them.
 	Transactions  bool `protobuf:"varint,9,opt,name=transactions,proto3" json:"transactions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1701,7 +1701,7 @@ type Change struct {
 	Sample bool `protobuf:"varint,9,opt,name=sample,proto3" json:"sample,omitempty"`
 	// Changes of one group share a key: handle them in order, and pass the state from one to the next.
 	Group uint32 `protobuf:"varint,10,opt,name=group,proto3" json:"group,omitempty"`
-	// log, load (the table's first read) or reload (a later read). Older workers send neither this nor the next fields.
+	// log, load (the table's first read) or reload (a later read).
 	Origin string `protobuf:"bytes,11,opt,name=origin,proto3" json:"origin,omitempty"`
 	// The id of the transaction at the source. Empty if it is unknown, and for rows that do not come from the log.
 	Transaction string `protobuf:"bytes,12,opt,name=transaction,proto3" json:"transaction,omitempty"`

@@ -92,10 +92,9 @@ export function input(c: Change, state: State | undefined): RowChange {
   const { id, schema, table, sample, transaction, traceparent } = c;
   const key = [...c.key];
   const [row, before] = [readValues(c.row), c.before.length > 0 ? readValues(c.before) : null];
-  const [op, origin] = [c.op as RowChange["op"], (c.origin || "log") as RowChange["origin"]];
+  const [op, origin] = [c.op as RowChange["op"], c.origin as RowChange["origin"]];
   const commitTime = c.commitTimeMs === 0n ? null : new Date(Number(c.commitTimeMs));
-  const everything = op === "insert" || (op === "update" && !c.origin); // an older worker does not tell the columns
-  const changed = everything ? c.row.map((f) => f.name) : c.changed;
+  const changed = op === "insert" ? c.row.map((f) => f.name) : c.changed;
   const source = { origin, transaction, commitTime, changed, context: readContext(c.context), traceparent };
   return new RowChange({ id, op, schema, table, key, row, before, sample, state, ...source });
 }

@@ -143,12 +143,6 @@ class Stream<S extends Settings> {
   async #configure(request: Configure): Promise<void> {
     let error = "";
     try {
-      if ("onChange" in this.f && !request.changes) {
-        throw new Error("this worker is too old for onChange: upgrade it");
-      }
-      if ("onTransaction" in this.f && !request.transactions) {
-        throw new Error("this worker is too old for onTransaction: upgrade it");
-      }
       this.#config = await this.f.configure(Object.fromEntries(Object.entries(request.config)));
       this.f = request.destination ? withoutResults(this.f) : this.f;
     } catch (e) {

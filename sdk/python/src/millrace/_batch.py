@@ -16,18 +16,16 @@ class Shape:
     """What the changes of a table and an operation have in common."""
 
     def __init__(self, c: pb.Change) -> None:
-        origin = c.origin or "log"
-        self.fields = {"op": c.op, "schema": c.schema, "table": c.table, "sample": c.sample, "origin": origin}
+        self.fields = {"op": c.op, "schema": c.schema, "table": c.table, "sample": c.sample, "origin": c.origin}
         self.key: list[str] = list(c.key)
         self.row = {f.name: (at, f.type) for at, f in enumerate(c.row)}
         self.before = {f.name: (at, f.type) for at, f in enumerate(c.before, len(c.row))}
         self.width = len(c.row) + len(c.before)
-        everything = c.op == "insert" or (c.op == "update" and not c.origin)  # an older worker tells no columns
-        self.changed: list[str] = list(self.row if everything else c.changed)
+        self.changed: list[str] = list(self.row if c.op == "insert" else c.changed)
 
 
 def _pack(changes: Iterable[pb.Change]) -> pb.PackedChanges:
-    """Converts the batch of an older worker."""
+    """Converts an unpacked batch. The conformance check and the replay of failed inputs send these."""
     packed, values, nulls = pb.PackedChanges(new_shapes=changes), [], bytearray()
     for i, c in enumerate(packed.new_shapes):
         fields = [*c.row, *c.before]
@@ -178,7 +176,7 @@ class Input:
         return out
 
     def edited(self, edits: list[Edit]) -> pb.ChangeResult:
-        """Returns the result with these edits, for an older worker."""
+        """Returns the result with these edits, for an unpacked batch."""
         row, shape = {}, self.shape
         for name, (at, kind) in shape.row.items():
             is_null = self.batch.nulls[self.first + at]

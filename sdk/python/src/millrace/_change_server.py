@@ -17,11 +17,6 @@ from ._server import ConfigKey, Function, _failed, _serve_if_main
 class ChangeFunction(Function):
     """The result of @on_change. Calling it calls the handler, for tests."""
 
-    def _configure(self, request: Any) -> tuple[dict[str, Any], str]:
-        if not request.changes:
-            return {}, "this worker is too old for @on_change: upgrade it"
-        return super()._configure(request)
-
     def _changes(
         self, request: pb.ChangeBatch, shapes: list[Shape], config: dict[str, Any], discard: bool
     ) -> Job | pb.ApplyResponse:

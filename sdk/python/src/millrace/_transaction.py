@@ -39,11 +39,6 @@ class Transaction:
 
 
 class _TransactionFunction(Function):
-    def _configure(self, request: Any) -> tuple[dict[str, Any], str]:
-        if not request.transactions:
-            return {}, "this worker is too old for @on_transaction: upgrade it"
-        return super()._configure(request)
-
     def _changes(
         self, request: pb.ChangeBatch, shapes: list[Shape], config: dict[str, Any], discard: bool
     ) -> Job | pb.ApplyResponse:

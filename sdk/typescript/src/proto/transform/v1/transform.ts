@@ -136,7 +136,7 @@ export interface Configure {
   /** Names of the connector and the task, for the function's own logs. */
   connector: string;
   task: number;
-  /** The worker knows ChangeOptions. A function that needs them refuses the config of an older worker. */
+  /** Always true. Deployed functions with ChangeOptions may refuse a config without it. */
   changes: boolean;
   /** The worker discards the results, so the function should accept any value that its handler returns. */
   destination: boolean;
@@ -152,7 +152,7 @@ export interface Configure {
    * reports it as late, and the stream is stuck: see BatchResult.stuck. Otherwise the function waits for the handler.
    */
   restarts: boolean;
-  /** The worker sends whole transactions. A function that needs them refuses a config without this field. */
+  /** The worker sends whole transactions, because ChangeOptions.transactions asks for them. */
   transactions: boolean;
 }
 
@@ -318,7 +318,7 @@ export interface Change {
   sample: boolean;
   /** Changes of one group share a key: handle them in order, and pass the state from one to the next. */
   group: number;
-  /** log, load (the table's first read) or reload (a later read). Older workers send neither this nor the next fields. */
+  /** log, load (the table's first read) or reload (a later read). */
   origin: string;
   /** The id of the transaction at the source. Empty if it is unknown, and for rows that do not come from the log. */
   transaction: string;
