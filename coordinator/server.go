@@ -112,9 +112,6 @@ func (s server) Session(stream clusterv1.Cluster_SessionServer) error {
 		}
 		return s.notLeader()
 	}
-	if _, old := s.c.NodeKey(); old {
-		hello.Death = nil // the log can't hold it yet
-	}
 	term := s.c.term.Load()
 	if !s.c.sessions.Hello(hello) {
 		return status.Errorf(codes.AlreadyExists, "another process with the node id %q is alive", hello.Node.Id)
@@ -214,7 +211,7 @@ func (s server) send(
 	defer stop()
 	var key []byte // that the worker knows
 	welcome := func() error {
-		key, _ = s.c.NodeKey()
+		key = s.c.NodeKey()
 		return stream.Send(&clusterv1.LeaderMessage{Kind: &clusterv1.LeaderMessage_Welcome{Welcome: &clusterv1.Welcome{
 			LeaseMs:             t.Lease.Milliseconds(),
 			GrantedLeaseMs:      grantedMS,
@@ -232,7 +229,7 @@ func (s server) send(
 	var rest <-chan time.Time
 	look := func() error {
 		stale, rest = nil, time.After(setInterval)
-		if now, _ := s.c.NodeKey(); !bytes.Equal(now, key) {
+		if !bytes.Equal(s.c.NodeKey(), key) {
 			if err := welcome(); err != nil {
 				return err
 			}

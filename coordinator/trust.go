@@ -32,19 +32,19 @@ func (c *admission) unproven(n *clusterv1.NodeInfo, have *commandv1.Node) error 
 // nodeKeyBytes is as much as SHA-256 makes use of.
 const nodeKeyBytes = 32
 
-// makeNodeKey stores what nodes sign requests to each other with, once all coordinators are known and know what it is.
+// makeNodeKey stores what nodes sign requests to each other with, once all coordinators are known.
 // On the leader.
 func (c *Coordinator) makeNodeKey(ctx context.Context) error {
 	var cluster *commandv1.SetCluster
-	speak, listed := uint32(0), true
+	listed := true
 	c.fsm.View(func(s *state.State) {
-		cluster, speak = s.Cluster(), s.Protocol()
+		cluster = s.Cluster()
 		for _, m := range c.raft.Members() {
 			_, known := s.Node(m.ID)
 			listed = listed && known
 		}
 	})
-	if !c.leading.Load() || !listed || speak < nodeKeyProtocol || cluster == nil || len(cluster.NodeKey) > 0 {
+	if !c.leading.Load() || !listed || cluster == nil || len(cluster.NodeKey) > 0 {
 		return nil
 	}
 	key := make([]byte, nodeKeyBytes)
@@ -58,12 +58,8 @@ func (c *Coordinator) makeNodeKey(ctx context.Context) error {
 	})
 }
 
-// nodeKeyProtocol is the first protocol whose nodes know signed requests.
-const nodeKeyProtocol = 4
-
-// NodeKey returns what nodes sign requests to each other with; nil: there is none yet. old: coordinators of an earlier
-// version are there, which know only the logins of users.
-func (c *Coordinator) NodeKey() (key []byte, old bool) {
-	c.fsm.View(func(s *state.State) { key, old = s.Cluster().GetNodeKey(), s.Protocol() < nodeKeyProtocol })
-	return key, old
+// NodeKey returns the key with which nodes sign requests to each other, or nil if there is none yet.
+func (c *Coordinator) NodeKey() (key []byte) {
+	c.fsm.View(func(s *state.State) { key = s.Cluster().GetNodeKey() })
+	return key
 }

@@ -38,7 +38,7 @@ func newOwner(w *Worker, a *clusterv1.Assignment, d runner.Deps) *hosting.Owner 
 		Unit: a.Unit, Epoch: a.Epoch, Machine: w.host.Machine, Lease: d.Lease.Left, Dial: w.opts.Dial, Logger: d.Logger,
 		Pinned:  w.lease.Pinned,
 		Hosts:   func() []*clusterv1.FunctionHost { return d.Progress.Deployed.Now().GetHosts() },
-		NodeKey: func() []byte { key, _ := w.NodeKey(); return key },
+		NodeKey: w.NodeKey,
 	}
 	if o.Dial == nil {
 		o.Dial = new(net.Dialer).DialContext

@@ -91,9 +91,8 @@ type Worker struct {
 	lost   chan time.Time            // when the lease ran out
 	lapsed atomic.Pointer[time.Time]
 
-	mu      sync.Mutex // guards: info, leader, nodeKey, held, signals
+	mu      sync.Mutex // guards: info, nodeKey, held, signals
 	info    *clusterv1.InfoResponse
-	leader  uint32 // the protocol of the leader
 	nodeKey []byte
 	held    map[unitKey]uint64
 	// signals lead to the tasks that run here.
@@ -206,7 +205,7 @@ func (w *Worker) drain(ctx context.Context) {
 	defer cancel()
 	w.status.drain()
 	began, had := time.Now(), len(w.holding())
-	for len(w.holding()) > 0 && w.lease.Valid() && w.leaderSpeaks() >= 2 {
+	for len(w.holding()) > 0 && w.lease.Valid() {
 		select {
 		case <-wait.Done():
 			w.opts.Logger.Warn("some tasks have not moved in time; the worker stops them", "left", len(w.holding()), "waited",
@@ -296,25 +295,15 @@ func (w *Worker) holding() map[unitKey]uint64 {
 
 func (w *Worker) setLeader(m *clusterv1.Welcome) {
 	w.mu.Lock()
-	w.info, w.leader, w.nodeKey = m.Info, m.Protocol, m.NodeKey
+	w.info, w.nodeKey = m.Info, m.NodeKey
 	w.mu.Unlock()
 }
 
-// NodeKey returns what nodes sign requests to each other with; nil: there is none yet. old: coordinators of an earlier
-// version are there, which know only the logins of users.
-func (w *Worker) NodeKey() (key []byte, old bool) {
+// NodeKey returns the key with which nodes sign requests to each other, or nil if there is none yet.
+func (w *Worker) NodeKey() []byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, n := range w.info.GetNodes() {
-		old = old || n.Coordinator && n.Protocol < 4
-	}
-	return w.nodeKey, old && len(w.nodeKey) == 0
-}
-
-func (w *Worker) leaderSpeaks() uint32 {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.leader
+	return w.nodeKey
 }
 
 func (w *Worker) cluster() *clusterv1.InfoResponse {
@@ -364,7 +353,7 @@ func (w *Worker) manage(ctx context.Context) {
 	apply := func(k unitKey) {
 		r, a := units[k], want[k]
 		switch {
-		case r == nil && a != nil && a.Epoch <= over[k] && w.leaderSpeaks() >= 3:
+		case r == nil && a != nil && a.Epoch <= over[k]:
 			w.status.set(&clusterv1.UnitStatus{Unit: a.Unit, Epoch: a.Epoch, State: clusterv1.State_STATE_UNASSIGNED}) // the leader gives it a new one
 		case r == nil && a != nil && ctx.Err() == nil:
 			units[k] = w.start(ctx, k, a, ended)

@@ -100,7 +100,7 @@ func (s *Server) toNode(ctx context.Context, r *http.Request, method, addr, path
 	if in != nil {
 		req.Header.Set("Content-Type", jsonMedia)
 	}
-	s.vouch(r, req, addr, false)
+	s.vouch(r, req, addr)
 	resp, err := (&http.Client{Transport: s.toNodes}).Do(req)
 	if err != nil {
 		return err

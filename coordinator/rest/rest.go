@@ -78,9 +78,8 @@ type Options struct {
 	// Advertise is REST's address as others reach it (host:port), if one was given; Self is the one that other nodes are
 	// told.
 	Advertise, Self string
-	// NodeKey returns what nodes sign requests to each other with; nil: there is none yet. old: coordinators of an
-	// earlier version are there, which know only the logins of users.
-	NodeKey func() (key []byte, old bool)
+	// NodeKey returns the key with which nodes sign requests to each other, or nil if there is none yet.
+	NodeKey func() []byte
 	// Exposed says what strangers on the network could do with the node.
 	Exposed func() []api.Exposure
 	// Try runs a trial of functions on this node; nil where it is no worker.
@@ -357,7 +356,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, leader string) 
 			p.Out.URL.Scheme, p.Out.URL.Host = s.scheme, leader
 			p.Out.URL.RawQuery = q.Encode()
 			p.Out.Host = host // so that Location names the node that was asked
-			s.vouch(r, p.Out, leader, true)
+			s.vouch(r, p.Out, leader)
 		},
 		ModifyResponse: func(resp *http.Response) error {
 			close(answered)

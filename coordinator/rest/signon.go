@@ -109,7 +109,7 @@ func (s *Server) callbackURL(r *http.Request) string {
 func (s *Server) beginSignOn(w http.ResponseWriter, r *http.Request) {
 	page, attempt, err := s.opts.SSO.Begin(r.Context(), s.callbackURL(r))
 	if err == nil && s.cookieKey(attemptCookie) == nil {
-		err = errors.New("the cluster is starting or being upgraded")
+		err = errors.New("the cluster is starting")
 	}
 	if err != nil {
 		fail(w, http.StatusServiceUnavailable,
@@ -158,7 +158,7 @@ type expiring struct {
 
 // cookieKey returns a key for one kind of cookie, so that none passes as another kind or as a voucher.
 func (s *Server) cookieKey(name string) []byte {
-	key, _ := s.nodeKey()
+	key := s.nodeKey()
 	if len(key) == 0 {
 		return nil
 	}

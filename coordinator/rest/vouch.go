@@ -16,31 +16,28 @@ type user struct{}
 func (s *Server) who(r *http.Request) (login.Voucher, error) {
 	v := login.Voucher{Node: s.opts.NodeID, Address: remote(r)}
 	if header := r.Header.Get(login.VoucherHeader); header != "" {
-		key, _ := s.nodeKey()
-		theirs, err := login.CheckVoucher(key, header, r.Method, r.RequestURI, s.opts.Self)
-		if theirs.Node == "" { // it is of an earlier version
-			theirs.Node, theirs.Address = v.Node, v.Address
-		}
-		return theirs, err
+		return login.CheckVoucher(s.nodeKey(), header, r.Method, r.RequestURI, s.opts.Self)
 	}
 	if s.opts.Logins == nil {
 		return v, nil
 	}
 	name, grant, err := s.opts.Logins.Who(r.Context(), r.Header.Get("Authorization"))
-	if v.User = name; name != "" || err != nil {
-		return v.With(login.Rights{grant}), err
+	if name != "" || err != nil {
+		v.User, v.Rights = name, login.Rights{grant}
+		return v, err
 	}
 	id, err := s.signedOn(r)
 	_, rights := s.opts.Logins.Groups(id.Groups)
-	if v.User = id.Name; len(rights) == 0 && id.Origin != "" {
+	v.User, v.Rights = id.Name, rights
+	if len(rights) == 0 && id.Origin != "" {
 		err = withoutRole(id)
 	}
-	return v.With(rights), err
+	return v, err
 }
 
-func (s *Server) nodeKey() (key []byte, old bool) {
+func (s *Server) nodeKey() []byte {
 	if s.opts.NodeKey == nil {
-		return nil, false
+		return nil
 	}
 	return s.opts.NodeKey()
 }
@@ -48,26 +45,19 @@ func (s *Server) nodeKey() (key []byte, old bool) {
 // canVouch reports whether requests can be passed on: where there are logins, nodes need their key for it, which a new
 // cluster has a moment after it has a leader.
 func (s *Server) canVouch() bool {
-	key, old := s.nodeKey()
-	return s.opts.Logins == nil || key != nil || old
+	return s.opts.Logins == nil || s.nodeKey() != nil
 }
 
 // vouch makes a request to the node at an address one on behalf of who sent r. The user's login does not go along: the
-// address may be anybody's. Only while the cluster is upgraded, and has coordinators that know nothing else, does its
-// leader get it.
-func (s *Server) vouch(r, out *http.Request, addr string, leader bool) {
-	key, old := s.nodeKey()
-	given := r.Header.Get("Authorization")
+// address may be anybody's.
+func (s *Server) vouch(r, out *http.Request, addr string) {
 	out.Header.Del("Authorization")
 	out.Header.Del("Cookie")
 	out.Header.Del(login.VoucherHeader)
-	switch {
-	case key != nil:
+	if key := s.nodeKey(); key != nil {
 		v, _ := r.Context().Value(user{}).(login.Voucher)
 		v.To, v.Method, v.Target = addr, out.Method, login.TargetOf(out.URL.RequestURI())
 		out.Header.Set(login.VoucherHeader, v.Sign(key))
-	case old && leader && given != "":
-		out.Header.Set("Authorization", given)
 	}
 }
 

@@ -492,14 +492,14 @@ func (n *node) ask(ctx context.Context, addr string) (*clusterv1.InfoResponse, e
 }
 
 // nodeKey tells REST what nodes sign requests to each other with.
-func (n *node) nodeKey() (key []byte, old bool) {
+func (n *node) nodeKey() []byte {
 	if n.coord != nil {
 		return n.coord.NodeKey()
 	}
 	if w := n.worker.Load(); w != nil {
 		return w.NodeKey()
 	}
-	return nil, false
+	return nil
 }
 
 // restAddr is REST's address as other nodes reach it.

@@ -12,9 +12,6 @@ func TestGrantsDoNotMix(t *testing.T) {
 		rights.On(SeeRecords, "shop") || rights.Everywhere(SeeStatus) {
 		t.Error("a grant covers the wrong names")
 	}
-	if v := (Voucher{}).With(rights); v.Role != None {
-		t.Errorf("nodes of earlier versions would give the role %d for all names", v.Role)
-	}
 	for _, bad := range []string{"admin:shop", "read:", "read:a,,b", "boss"} {
 		if _, err := ParseGrant(bad); err == nil {
 			t.Errorf("%s is accepted", bad)

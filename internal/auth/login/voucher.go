@@ -18,9 +18,7 @@ const VoucherHeader = "Millrace-Voucher"
 // Voucher is what a node says of the user on whose behalf it asks another one. The user's login stays where it came
 // in: a node that takes a voucher learns nothing that another one would take.
 type Voucher struct {
-	User string `json:"user"`
-	// Role is for nodes of earlier versions, which know neither patterns nor the role operate.
-	Role   Role   `json:"role"`
+	User   string `json:"user"`
 	Rights Rights `json:"rights,omitempty"`
 	// To is the address (host:port) that the request goes to, and Method and Target (see TargetOf) what it asks for: it is
 	// good for nothing else.
@@ -31,19 +29,6 @@ type Voucher struct {
 	// Node is the one that the user asked, from Address.
 	Node    string `json:"node,omitempty"`
 	Address string `json:"address,omitempty"`
-}
-
-// With returns the voucher with a user's rights.
-func (v Voucher) With(rights Rights) Voucher {
-	switch v.Rights = rights; {
-	case rights.Everywhere(Administer):
-		v.Role = Admin
-	case rights.Everywhere(SeeRecords):
-		v.Role = Records
-	case rights.Everywhere(SeeConfigs):
-		v.Role = Read
-	}
-	return v
 }
 
 // TargetOf stands for a request's URI, which may be too long for a second place in the request's header.
@@ -95,9 +80,6 @@ func CheckVoucher(key []byte, header, method, uri string, to ...string) (Voucher
 	}
 	if age := time.Since(time.UnixMilli(v.AtMS)).Abs(); age > voucherFor {
 		return Voucher{}, fmt.Errorf("%w: the nodes' clocks differ by %v", ErrVoucher, age.Round(time.Second))
-	}
-	if v.Rights == nil { // the node has an earlier version
-		v.Rights = Rights{{Role: v.Role}}
 	}
 	return v, nil
 }

@@ -11,11 +11,11 @@ func TestVoucher(t *testing.T) {
 	t.Parallel()
 	key := []byte("0123456789abcdef0123456789abcdef")
 	header := Voucher{
-		User: "alice", Role: Read, To: "n2:8083", Method: "GET",
+		User: "alice", Rights: Rights{{Role: Read}}, To: "n2:8083", Method: "GET",
 		Target: TargetOf("/connectors?forward=true"),
 	}.Sign(key)
 	v, err := CheckVoucher(key, header, "GET", "/connectors?forward=true", "other:1", "n2:8083")
-	if err != nil || v.User != "alice" || v.Role != Read {
+	if err != nil || v.User != "alice" || !v.Rights.Everywhere(SeeConfigs) {
 		t.Fatalf("%+v, %v", v, err)
 	}
 	for what, err := range map[string]error{
