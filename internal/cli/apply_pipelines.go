@@ -63,7 +63,7 @@ func (c *client) planPipelines(ctx context.Context, files []string) (steps []ste
 // have, because they have no files of their own.
 func (c *client) prunePipelines(ctx context.Context, steps []step, have map[string]api.Expanded) ([]step, error) {
 	list, err := c.api().Pipelines(ctx)
-	if fault.KindOf(err) == fault.NotFound { // an older version, or Kafka Connect
+	if fault.KindOf(err) == fault.NotFound { // Kafka Connect
 		return steps, nil
 	} else if err != nil {
 		return nil, err

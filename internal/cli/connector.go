@@ -193,7 +193,7 @@ func listCommand(c *client) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		problems, _ := c.healthOf(cmd.Context(), "") // Kafka Connect and older nodes have none
+		problems, _ := c.healthOf(cmd.Context(), "") // Kafka Connect has none
 		return c.show(cmd, all, func(w io.Writer) {
 			fmt.Fprintln(w, "NAME\tTYPE\tCLASS\tSTATE\tTASKS")
 			for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -243,7 +243,7 @@ func statusCommand(c *client) *cobra.Command {
 			return err
 		}
 		problems, err := c.healthOf(cmd.Context(), args[0])
-		if err != nil && fault.KindOf(err) != fault.NotFound { // an older leader lacks the endpoint
+		if err != nil {
 			return err
 		}
 		return c.show(cmd, p, func(w io.Writer) {

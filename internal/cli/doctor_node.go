@@ -63,7 +63,7 @@ func (c *client) examineNodes(ctx context.Context, k *api.Cluster) []finding {
 	away := map[string]bool{}
 	for i, e := range all {
 		switch {
-		case e.id == "" || fault.KindOf(e.err) == fault.NotFound: // an older version
+		case e.id == "":
 		case e.err != nil && !k.Nodes[i].Alive:
 			away[e.id] = true
 		default:

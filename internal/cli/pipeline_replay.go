@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 
@@ -60,9 +59,8 @@ func showPipelineReplay(w io.Writer, pipeline string, r *api.Replay, dryRun bool
 	if dryRun {
 		verb, next = "would get", "nothing was sent"
 	}
-	amount := cmp.Or(r.Amount, fmt.Sprintf("some of %d records in Kafka", r.Records)) // an older leader does not count
 	say(w, "target %s %s its changes since %s again (%s); %s\n",
-		r.Target, verb, rewind.FormatTime(r.SinceUnixMS), amount, next)
+		r.Target, verb, rewind.FormatTime(r.SinceUnixMS), r.Amount, next)
 	for _, note := range r.Notes {
 		say(w, "%s\n", note)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -12,10 +11,8 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/telemetry/health"
-	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
 // healthOf returns the problems of a connector, or of all connectors if name is empty.
@@ -28,11 +25,6 @@ func (c *client) healthOf(ctx context.Context, name string) ([]health.Problem, e
 // examineConnectors returns the problems of all connectors, and the dead letters that wait for a replay.
 func (c *client) examineConnectors(ctx context.Context) (list []codedFinding) {
 	problems, err := c.healthOf(ctx, "")
-	if fault.KindOf(err) == fault.NotFound { // the leader runs an older version
-		var all map[string]api.Expanded
-		all, err = c.api().Expanded(ctx)
-		problems = judgeStatuses(all)
-	}
 	if err != nil {
 		message := fmt.Sprintf("Cannot read the states of the connectors: %v", err)
 		return []codedFinding{{finding{minor, "connectors", message, "Try again."}, connectors.CodeCheckFailed}}
@@ -50,26 +42,6 @@ func (c *client) examineConnectors(ctx context.Context) (list []codedFinding) {
 				"See " + shell.Command("millrace dlq show", q.Topic) + ", fix the cause, and replay them.",
 			}, connectors.CodeRecordsRejected})
 		}
-	}
-	return list
-}
-
-// judgeStatuses finds the problems that Kafka Connect's statuses show.
-func judgeStatuses(all map[string]api.Expanded) (list []health.Problem) {
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		s := all[name].Status
-		if s == nil {
-			continue // deleted meanwhile
-		}
-		c := health.Connector{Name: name, Stopped: s.Connector.State == "STOPPED"}
-		add := func(task int32, state, trace string) {
-			c.Units = append(c.Units, health.Unit{Task: task, State: state, Status: &clusterv1.UnitStatus{Trace: trace}})
-		}
-		add(-1, s.Connector.State, s.Connector.Trace)
-		for _, t := range s.Tasks {
-			add(t.ID, t.State, t.Trace)
-		}
-		list = append(list, health.Judge(c)...)
 	}
 	return list
 }

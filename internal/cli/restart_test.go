@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 )
 
-// The list and doctor name failed tasks of connectors that are RUNNING themselves.
+// The list names failed tasks of connectors that are RUNNING themselves.
 func TestFailedTasksAreNamed(t *testing.T) {
 	t.Parallel()
 	s := &api.ConnectorStatus{Connector: api.ConnectorState{State: "RUNNING"}, Tasks: []api.TaskState{
@@ -20,18 +20,6 @@ func TestFailedTasksAreNamed(t *testing.T) {
 	}}
 	if got := tasksOf(s); got != "1/2 running, 1 FAILED" {
 		t.Error(got)
-	}
-	found := judgeStatuses(
-		map[string]api.Expanded{
-			"good":   {Status: &api.ConnectorStatus{Connector: api.ConnectorState{State: "PAUSED"}}},
-			"orders": {Status: s},
-			"gone":   {},
-		},
-	)
-	if len(found) != 1 || found[0].Severity != severe || found[0].Connector != "orders" ||
-		found[0].Message != "Task 1 has failed: no such table" ||
-		found[0].Fix == "" {
-		t.Errorf("%+v", found)
 	}
 }
 

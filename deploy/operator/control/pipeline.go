@@ -14,7 +14,6 @@ import (
 
 	"github.com/millrace/millrace/deploy/operator/v1alpha1"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/api/fault"
 )
 
 // pipelines applies the resources of the kind Pipeline.
@@ -157,9 +156,7 @@ func askPipelines(rest *api.Client) func(context.Context) (map[string]any, error
 	return func(ctx context.Context) (map[string]any, error) {
 		out := map[string]any{}
 		list, err := rest.Pipelines(ctx)
-		if fault.KindOf(err) == fault.NotFound { // the cluster is not upgraded yet
-			return out, nil
-		} else if err != nil {
+		if err != nil {
 			return nil, err
 		}
 		for _, p := range list.Pipelines {
