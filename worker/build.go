@@ -501,8 +501,7 @@ func usable(raw map[string]string) (parsed, error) {
 	return parsed{p, v, resolved}, nil
 }
 
-// helperSuffix ends the class in the config of a helper task. A worker of an earlier release refuses that class.
-// Otherwise it would run the task as a second reader of the log.
+// helperSuffix may end the class in the stored config of a helper task. It has no meaning.
 const helperSuffix = " (helper)"
 
 // taskConfig returns an assigned config without helperSuffix.
@@ -530,9 +529,7 @@ func plan(ctx context.Context, raw map[string]string) ([]map[string]string, erro
 		}
 		out := make([]map[string]string, n)
 		for i := range out {
-			if out[i] = maps.Clone(raw); i > 0 && helpers {
-				out[i][config.ConnectorClass] += helperSuffix
-			}
+			out[i] = maps.Clone(raw)
 		}
 		return out, nil
 	}

@@ -367,9 +367,6 @@ func (t *source) Signal(ctx context.Context, kind, data string) error {
 	if t.Complete() {
 		return cdc.ErrComplete
 	}
-	if t.stream == nil { // a leader of an earlier release also sends signals to helpers
-		return nil
-	}
 	return t.stream.snap.Signal(ctx, kind, data)
 }
 

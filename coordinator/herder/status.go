@@ -128,10 +128,9 @@ func (sr *StatusReader) taskProgress(c *state.Connector, units map[int32]unit) [
 			if len(lag.Waiting) > 0 {
 				t.WaitingTables, t.OtherTablesLagMS = lag.Waiting, lag.OtherTablesMS
 			}
-			t.Tables, t.Synced = tableProgress(p)
-			t.MarkedTables = markedTables(p)
+			t.Tables, t.MarkedTables = tableProgress(p), markedTables(p)
 			t.Recent, t.LoadWait = recentWorkOf(p.GetRecentWork()), loadWaitOf(p.GetLoadWait())
-			t.Markers, t.Gap, t.MissedDeletes = markersOf(p), gapOf(p), p.ReadMissedDeletes()
+			t.Markers, t.Gap, t.MissedDeletes = markersOf(p), gapOf(p), p.GetMissedDeletes()
 		}
 		tasks = append(tasks, t)
 	}

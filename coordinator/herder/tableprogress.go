@@ -9,8 +9,8 @@ import (
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
-// tableProgress returns the tables and sync tokens of a sink's task. A table that is not held has the task's lag.
-func tableProgress(p *clusterv1.Progress) (tables []api.TableProgress, synced map[string]int64) {
+// tableProgress returns the tables of a sink's task. A table that is not held has the task's lag.
+func tableProgress(p *clusterv1.Progress) (tables []api.TableProgress) {
 	now := time.Now().UnixMilli()
 	taskLag := workload.LagOf(p, time.Now()).OtherTablesMS
 	tables = slices.Grow(tables, len(p.GetStreams().GetTables()))
@@ -25,7 +25,7 @@ func tableProgress(p *clusterv1.Progress) (tables []api.TableProgress, synced ma
 			WaitingSinceUnixMS: t.HeldSinceUnixMs,
 		})
 	}
-	return tables, p.GetStreams().GetSynced()
+	return tables
 }
 
 // markedTables returns the tables of a source's task by their marks.
@@ -42,7 +42,7 @@ func markedTables(p *clusterv1.Progress) map[string][]string {
 
 func markersOf(p *clusterv1.Progress) map[string]api.Marker {
 	markers := map[string]api.Marker{}
-	for source, m := range p.GetStreams().ReadMarkers() {
+	for source, m := range p.GetStreams().GetMarkers() {
 		markers[source] = api.Marker{
 			Passed: m.GetPassed(), Overtaking: m.GetOvertaking(), Checked: m.GetChecked(), Order: m.GetOrder(),
 			Gap: m.GetGap(),
@@ -52,7 +52,7 @@ func markersOf(p *clusterv1.Progress) map[string]api.Marker {
 }
 
 func gapOf(p *clusterv1.Progress) *api.Gap {
-	g := p.ReadGap()
+	g := p.GetGap()
 	if g == nil {
 		return nil
 	}

@@ -91,7 +91,7 @@ func (l traceLeader) Deliveries(ctx context.Context, connector string) (all []ap
 			err = json.Unmarshal([]byte(text), &list)
 		}
 		if err != nil {
-			failure = fmt.Errorf("worker %s does not answer, or runs an earlier release: %w", task.Worker, err)
+			failure = fmt.Errorf("worker %s does not answer: %w", task.Worker, err)
 		}
 		all = append(all, list...)
 	}

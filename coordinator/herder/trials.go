@@ -87,11 +87,11 @@ func (tn *TrialRunner) Trial(ctx context.Context, in api.Trial, on TryOn) (*api.
 	if out.Worker, tried, err = on(ctx, tn.workersFor(workers), request); err != nil {
 		return nil, err
 	}
-	if len(tried.Counts) != len(request.Runs) {
+	if len(tried.Counts) != len(request.Runs) || len(tried.Usage) != len(request.Runs) {
 		return nil, fault.New(fault.Internal, "worker %s returned %d results for %d runs", out.Worker, len(tried.Counts),
 			len(request.Runs))
 	}
-	for i := range min(len(tried.Usage), len(request.Runs)) { // an older worker reports none
+	for i := range request.Runs {
 		tn.outside.Add(&request.Runs[i], api.PurposeTrials, tried.Usage[i])
 	}
 	out.Run, out.Different = tried.Counts[0], tried.Different

@@ -386,9 +386,7 @@ type TaskProgress struct {
 	MarkedTables map[string][]string `json:"marked_tables,omitempty"`
 	// Tables lists the tables of a sink that reads stream topics.
 	Tables []TableProgress `json:"tables,omitempty"`
-	// Synced has the highest sync token that the sink has made durable, for each source connector.
-	Synced map[string]int64 `json:"synced,omitempty"`
-	// Markers has the details of Synced, by source connector.
+	// Markers has the sync tokens that the sink has passed, by source connector.
 	Markers map[string]Marker `json:"markers,omitempty"`
 	// Gap is the open gap of a source, if it has one.
 	Gap *Gap `json:"gap,omitempty"`

@@ -43,7 +43,7 @@ type RecordPosition struct {
 func (t *TaskProgress) FailedRecord() (SkippedRecord, bool) {
 	at := t.FailedAt
 	if at == nil {
-		at = legacyPosition(t.Error)
+		at = positionInText(t.Error)
 	}
 	if at == nil || t.State != "FAILED" {
 		return SkippedRecord{}, false
@@ -53,9 +53,9 @@ func (t *TaskProgress) FailedRecord() (SkippedRecord, bool) {
 
 var positionPrefix = regexp.MustCompile(`^record ([a-zA-Z0-9._-]+)-(\d+)@(\d+): `)
 
-// legacyPosition reads the error of an older node or of a connector's program, which report no
-// FailedAt. It returns nil if the error names no record.
-func legacyPosition(text string) *RecordPosition {
+// positionInText reads the error of a connector's program, such as the Iceberg sink. Its errors
+// reach the worker as text, so the task has no FailedAt. It returns nil if the error names no record.
+func positionInText(text string) *RecordPosition {
 	m := positionPrefix.FindStringSubmatch(text)
 	if m == nil {
 		return nil

@@ -149,8 +149,7 @@ func (n *node) describeFunction(ctx context.Context, keys map[string]string) (wo
 	if err != nil {
 		return worker.StepResponse{}, err
 	}
-	// An earlier release knows only OnlyDeterministic.
-	request := worker.StepRequest{Instance: rand.Text(), Run: *run, OnlyDescribe: true, OnlyDeterministic: true}
+	request := worker.StepRequest{Instance: rand.Text(), Run: *run, OnlyDescribe: true}
 	for _, id := range workers[:min(len(workers), workersTried)] {
 		if got, err := askStep(ctx, n.relayStep, id, request); err == nil && got.Described {
 			return got, nil

@@ -98,7 +98,6 @@ func fingerprint(path string) (sum string, jars int, err error) {
 	return hex.EncodeToString(h.Sum(nil))[:12], jars, err
 }
 
-// index is not "index" or "classes": older versions wrote those, without all kinds of classes.
 func (f *folder) index() string    { return filepath.Join(f.dir, "classes-2") }
 func (f *folder) pathDir() string  { return filepath.Join(f.dir, "path") }
 func (f *folder) location() string { return filepath.Join(f.pathDir(), f.name) }

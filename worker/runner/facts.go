@@ -10,7 +10,6 @@ import (
 // Streams replaces the states and markers of a sink's tables. The caller has set the findings that
 // precede the markers, and must not change s afterwards.
 func (p *Progress) Streams(s *clusterv1.StreamProgress) {
-	s.AddLegacySynced()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.streams = s

@@ -335,7 +335,6 @@ func (p *Progress) Message() *clusterv1.Progress {
 	if time.Since(p.loadWaitAt) < loadWaitAge {
 		m.LoadWait = p.loadWait
 	}
-	m.AddLegacyDetail()
 	m.Topics, m.TopicsSince = slices.Sorted(maps.Keys(p.topics)), p.since
 	return m
 }

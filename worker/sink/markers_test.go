@@ -25,7 +25,7 @@ func TestMarkersFollowDurableSyncs(t *testing.T) {
 	check := func(durable int64, want *clusterv1.Marker) {
 		t.Helper()
 		c.report(func(kafka.TopicPartition) int64 { return durable })
-		if got := c.Progress.Message().GetStreams().ReadMarkers()["src"]; !proto.Equal(got, want) {
+		if got := c.Progress.Message().GetStreams().GetMarkers()["src"]; !proto.Equal(got, want) {
 			t.Errorf("the marker at offset %d is %v, want %v", durable, got, want)
 		}
 	}

@@ -83,7 +83,6 @@ func renameOf(r *record.Record) (*tableevent.Rename, error) {
 	}
 	rename := tableevent.Rename{ID: rand.Text()}
 	err := json.Unmarshal(r.Headers[at].Value, &rename.Former)
-	rename.Before.Topic, rename.After.Topic = rename.Former.Topic, r.Topic
 	return &rename, err
 }
 

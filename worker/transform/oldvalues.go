@@ -54,7 +54,7 @@ func (w *oldValueWatch) observe(c *change.Change, unknown []string) {
 }
 
 // explainMissingOld returns an addition to the reason of a failure, if the handler has got an update
-// without all old values. Handlers of release bac1e0d2 got the new values there, and may lack a guard.
+// without all old values. A handler that reads them may lack a guard.
 // A failure with a stack trace needs no guess, because the trace shows whether before is the cause.
 func (c *changeCall) explainMissingOld(failed pending) string {
 	lacksOld := func(p pending) bool {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
-	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // ReloadRequestsKey declares connectors.ReloadRequestsKey.
@@ -47,7 +46,6 @@ func ParseReloadRequests(text string) (ReloadRequests, error) {
 		if r.ID == 0 {
 			return nil, errors.New("each request needs an id above 0")
 		}
-		r.Equal = contract.SaysEqual(r.ReloadRequest)
 		var err error
 		if r.tables, err = CompileList([]string{r.Tables}); err != nil {
 			return nil, err

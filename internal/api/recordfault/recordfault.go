@@ -16,7 +16,7 @@ func At(topic string, partition int32, offset int64, cause error) error {
 	return &Error{topic, partition, offset, cause}
 }
 
-// Error begins with the position, which older leaders read from the text.
+// Error begins with the position, which the leader reads from the text of a connector's program.
 func (e *Error) Error() string {
 	return fmt.Sprintf("record %s-%d@%d: %v", e.Topic, e.Partition, e.Offset, e.Err)
 }

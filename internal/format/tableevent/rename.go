@@ -28,14 +28,6 @@ type Rename struct {
 	Former Former `json:"former"`
 	// ID tells a repeated event from a later rename with the same names.
 	ID string `json:"id,omitempty"`
-	// Before and After are for the workers of c68b41e1, which match the tables of steps against them.
-	Before Place `json:"before"`
-	After  Place `json:"after"`
-}
-
-// Place is a table's topic.
-type Place struct {
-	Topic string `json:"topic"`
 }
 
 // FormerName returns the table's schema.name before the event, or "" if it has not changed. e may be nil.

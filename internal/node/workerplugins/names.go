@@ -33,7 +33,8 @@ func (d *Description) names() (names []string) {
 	return names
 }
 
-// Announced has the Names of each live worker, by its ID. They are empty for an older worker, which may have any.
+// Announced has the Names of each live worker, by its ID. A worker that answers no requests
+// for plugins, as in the simulation, announces none and may have any.
 type Announced map[string][]string
 
 // Has reports whether a worker has announced all names.

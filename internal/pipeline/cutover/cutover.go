@@ -77,7 +77,7 @@ func (s *Switcher) PlanReverse(ctx context.Context, p *stored.Pipeline, copies p
 		return nil, fmt.Errorf("the pipeline cannot be reversed: %w", err)
 	}
 	l := expansion.NewLayout(s.cluster.TopicPrefix(), "")
-	c.Request(l, contract.EqualRequest())
+	c.Request(l, connectors.ReloadRequest{Repair: true, Equal: true})
 	c.Next.ID, c.Next.Members, c.Next.Returns, r.change = l.ID, c.Expand(l), true, c
 	c.Repaired = c.TargetNames() // the plan then announces no load
 	plan := s.planner.PlanChange(ctx, c)

@@ -18,7 +18,7 @@ import (
 // groupRows and groupBytes end a group.
 const groupRows, groupBytes = 200, 48 << 10
 
-// groupHeaders let a step return groups too. A worker of an earlier release returns single rows.
+// groupHeaders let a step return groups too.
 var groupHeaders = append([]api.NodeHeader{{Key: tableevent.StreamHeader}}, loadHeaders...)
 
 // errGroupFailed has a batch repeated with single rows, which tell the failing ones.

@@ -1145,7 +1145,7 @@ func (*LeaderMessage_Signal) isLeaderMessage_Kind() {}
 func (*LeaderMessage_Strays) isLeaderMessage_Kind() {}
 
 // Strays are units that were given to the worker and taken back, and of which it has not said that it runs them no more: it may never have seen
-// them, for only the newest set counts. For each that it does not run it reports UNASSIGNED with this epoch. An older worker ignores it.
+// them, for only the newest set counts. For each that it does not run it reports UNASSIGNED with this epoch.
 type Strays struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Units         []*Running             `protobuf:"bytes,1,rep,name=units,proto3" json:"units,omitempty"`
@@ -1389,7 +1389,7 @@ type Hello struct {
 	// How the process before this one ended; none: it was told to, or nobody knows. Until a leader has answered. Protocol 4.
 	Death *Death `protobuf:"bytes,6,opt,name=death,proto3" json:"death,omitempty"`
 	// The names by which configs select the worker's connectors, and the converters, transforms and predicates of its
-	// plugins. An older worker sends none.
+	// plugins.
 	Plugins []string `protobuf:"bytes,7,rep,name=plugins,proto3" json:"plugins,omitempty"`
 	// The address at which the worker hosts instances of functions; empty: it hosts none. Protocol 8.
 	HostAddr string `protobuf:"bytes,8,opt,name=host_addr,json=hostAddr,proto3" json:"host_addr,omitempty"`
@@ -4820,8 +4820,6 @@ func (x *TableNames) GetNames() []string {
 type StreamProgress struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tables []*TableProgress       `protobuf:"bytes,1,rep,name=tables,proto3" json:"tables,omitempty"`
-	// The markers in the form of earlier releases; see legacy.go.
-	Synced map[string]int64 `protobuf:"bytes,2,rep,name=synced,proto3" json:"synced,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// By source connector.
 	Markers       map[string]*Marker `protobuf:"bytes,3,rep,name=markers,proto3" json:"markers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
@@ -4861,13 +4859,6 @@ func (*StreamProgress) Descriptor() ([]byte, []int) {
 func (x *StreamProgress) GetTables() []*TableProgress {
 	if x != nil {
 		return x.Tables
-	}
-	return nil
-}
-
-func (x *StreamProgress) GetSynced() map[string]int64 {
-	if x != nil {
-		return x.Synced
 	}
 	return nil
 }
@@ -5639,17 +5630,13 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x03gap\x18\x05 \x01(\tR\x03gap\"\"\n" +
 	"\n" +
 	"TableNames\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\xf5\x02\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xff\x01\n" +
 	"\x0eStreamProgress\x12:\n" +
-	"\x06tables\x18\x01 \x03(\v2\".millrace.cluster.v1.TableProgressR\x06tables\x12G\n" +
-	"\x06synced\x18\x02 \x03(\v2/.millrace.cluster.v1.StreamProgress.SyncedEntryR\x06synced\x12J\n" +
-	"\amarkers\x18\x03 \x03(\v20.millrace.cluster.v1.StreamProgress.MarkersEntryR\amarkers\x1a9\n" +
-	"\vSyncedEntry\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1aW\n" +
+	"\x06tables\x18\x01 \x03(\v2\".millrace.cluster.v1.TableProgressR\x06tables\x12J\n" +
+	"\amarkers\x18\x03 \x03(\v20.millrace.cluster.v1.StreamProgress.MarkersEntryR\amarkers\x1aW\n" +
 	"\fMarkersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
-	"\x05value\x18\x02 \x01(\v2\x1b.millrace.cluster.v1.MarkerR\x05value:\x028\x01\"\xb6\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x1b.millrace.cluster.v1.MarkerR\x05value:\x028\x01J\x04\b\x02\x10\x03R\x06synced\"\xb6\x02\n" +
 	"\rTableProgress\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12\x14\n" +
@@ -5712,7 +5699,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(TargetState)(0),         // 0: millrace.cluster.v1.TargetState
 	(State)(0),               // 1: millrace.cluster.v1.State
@@ -5787,8 +5774,7 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	nil,                      // 70: millrace.cluster.v1.Progress.MarkedTablesEntry
 	nil,                      // 71: millrace.cluster.v1.Progress.MissedDeletesEntry
 	nil,                      // 72: millrace.cluster.v1.FunctionLoad.InstancesEntry
-	nil,                      // 73: millrace.cluster.v1.StreamProgress.SyncedEntry
-	nil,                      // 74: millrace.cluster.v1.StreamProgress.MarkersEntry
+	nil,                      // 73: millrace.cluster.v1.StreamProgress.MarkersEntry
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	20, // 0: millrace.cluster.v1.VouchRequest.unit:type_name -> millrace.cluster.v1.Unit
@@ -5868,29 +5854,28 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	52, // 74: millrace.cluster.v1.Progress.recent_work:type_name -> millrace.cluster.v1.RecentWork
 	72, // 75: millrace.cluster.v1.FunctionLoad.instances:type_name -> millrace.cluster.v1.FunctionLoad.InstancesEntry
 	59, // 76: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
-	73, // 77: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
-	74, // 78: millrace.cluster.v1.StreamProgress.markers:type_name -> millrace.cluster.v1.StreamProgress.MarkersEntry
-	38, // 79: millrace.cluster.v1.TableProgress.mentions:type_name -> millrace.cluster.v1.Mentions
-	38, // 80: millrace.cluster.v1.Finding.mentions:type_name -> millrace.cluster.v1.Mentions
-	57, // 81: millrace.cluster.v1.Progress.MarkedTablesEntry.value:type_name -> millrace.cluster.v1.TableNames
-	56, // 82: millrace.cluster.v1.StreamProgress.MarkersEntry.value:type_name -> millrace.cluster.v1.Marker
-	9,  // 83: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
-	13, // 84: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
-	15, // 85: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
-	4,  // 86: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
-	6,  // 87: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
-	2,  // 88: millrace.cluster.v1.Fleet.Vouch:input_type -> millrace.cluster.v1.VouchRequest
-	10, // 89: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
-	14, // 90: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
-	16, // 91: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
-	5,  // 92: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
-	7,  // 93: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
-	3,  // 94: millrace.cluster.v1.Fleet.Vouch:output_type -> millrace.cluster.v1.VouchResponse
-	89, // [89:95] is the sub-list for method output_type
-	83, // [83:89] is the sub-list for method input_type
-	83, // [83:83] is the sub-list for extension type_name
-	83, // [83:83] is the sub-list for extension extendee
-	0,  // [0:83] is the sub-list for field type_name
+	73, // 77: millrace.cluster.v1.StreamProgress.markers:type_name -> millrace.cluster.v1.StreamProgress.MarkersEntry
+	38, // 78: millrace.cluster.v1.TableProgress.mentions:type_name -> millrace.cluster.v1.Mentions
+	38, // 79: millrace.cluster.v1.Finding.mentions:type_name -> millrace.cluster.v1.Mentions
+	57, // 80: millrace.cluster.v1.Progress.MarkedTablesEntry.value:type_name -> millrace.cluster.v1.TableNames
+	56, // 81: millrace.cluster.v1.StreamProgress.MarkersEntry.value:type_name -> millrace.cluster.v1.Marker
+	9,  // 82: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
+	13, // 83: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
+	15, // 84: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
+	4,  // 85: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
+	6,  // 86: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
+	2,  // 87: millrace.cluster.v1.Fleet.Vouch:input_type -> millrace.cluster.v1.VouchRequest
+	10, // 88: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
+	14, // 89: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
+	16, // 90: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
+	5,  // 91: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
+	7,  // 92: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
+	3,  // 93: millrace.cluster.v1.Fleet.Vouch:output_type -> millrace.cluster.v1.VouchResponse
+	88, // [88:94] is the sub-list for method output_type
+	82, // [82:88] is the sub-list for method input_type
+	82, // [82:82] is the sub-list for extension type_name
+	82, // [82:82] is the sub-list for extension extendee
+	0,  // [0:82] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -5915,7 +5900,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   73,
+			NumMessages:   72,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -18,7 +18,7 @@ func MentionsMessage(m configdef.Mentions) *connectorv1.Mentions {
 	return out
 }
 
-// MentionsOf is the inverse of MentionsMessage. An older release sends nil.
+// MentionsOf is the inverse of MentionsMessage. m may be nil.
 func MentionsOf(m *connectorv1.Mentions) configdef.Mentions {
 	var spans []configdef.Span
 	for _, s := range m.GetKeys() {
