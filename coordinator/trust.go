@@ -58,7 +58,7 @@ func (c *Coordinator) makeNodeKey(ctx context.Context) error {
 	})
 }
 
-// NodeKey returns the key with which nodes sign requests to each other, or nil if there is none yet.
+// NodeKey returns the key that signs requests between nodes, or nil if there is none yet.
 func (c *Coordinator) NodeKey() (key []byte) {
 	c.fsm.View(func(s *state.State) { key = s.Cluster().GetNodeKey() })
 	return key

@@ -299,7 +299,7 @@ func (w *Worker) setLeader(m *clusterv1.Welcome) {
 	w.mu.Unlock()
 }
 
-// NodeKey returns the key with which nodes sign requests to each other, or nil if there is none yet.
+// NodeKey returns the key that signs requests between nodes, or nil if there is none yet.
 func (w *Worker) NodeKey() []byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -78,7 +78,7 @@ type Options struct {
 	// Advertise is REST's address as others reach it (host:port), if one was given; Self is the one that other nodes are
 	// told.
 	Advertise, Self string
-	// NodeKey returns the key with which nodes sign requests to each other, or nil if there is none yet.
+	// NodeKey returns the key that signs requests between nodes, or nil if there is none yet.
 	NodeKey func() []byte
 	// Exposed says what strangers on the network could do with the node.
 	Exposed func() []api.Exposure

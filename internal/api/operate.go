@@ -54,7 +54,7 @@ func (t *TaskProgress) FailedRecord() (SkippedRecord, bool) {
 var positionPrefix = regexp.MustCompile(`^record ([a-zA-Z0-9._-]+)-(\d+)@(\d+): `)
 
 // positionInText reads the error of a connector's program, such as the Iceberg sink. Its errors
-// reach the worker as text, so the task has no FailedAt. It returns nil if the error names no record.
+// reach the worker as text, so the task has no FailedAt. It returns nil without a position.
 func positionInText(text string) *RecordPosition {
 	m := positionPrefix.FindStringSubmatch(text)
 	if m == nil {

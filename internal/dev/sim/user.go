@@ -43,8 +43,8 @@ func (r *run) operate(ctx context.Context) {
 	}
 }
 
-// manager manages connectors through a coordinator. It looks at their offsets, and must do that in the simulated
-// network.
+// manager manages connectors through a coordinator. It looks at their offsets, and must do that in
+// the simulated network.
 func (u user) manager(l *coordinator.Coordinator) *herder.ConnectorManager {
 	return herder.New(l, herder.Kafka{Dial: u.r.net.host("user").dialKafka}).ConnectorManager
 }
