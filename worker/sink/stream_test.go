@@ -104,7 +104,7 @@ func TestTableStates(t *testing.T) {
 	r.shows("a=loading b=streaming c=streaming")
 	r.setBroken("c", true)
 	r.send("s1", "b:reload-begun c:1 . :synced")
-	r.reports("synced:")
+	r.reports("markers:")
 	r.start() // the stream is idle, so the states come from the notes
 	r.shows("a=loading b=reloading c=suspended")
 	r.reports("The sink has suspended table c: no privilege")
@@ -186,7 +186,7 @@ func TestSkippedReloadPassesItsLimitOn(t *testing.T) {
 	r := newRig(t)
 	r.start()
 	r.send("s1", "a:unfit . a:reload-begun:limited :synced")
-	r.reports("synced:")
+	r.reports("markers:")
 	r.start()
 	r.send("s1", "a:reload-begun a:reload-ended")
 	r.has("a", "a:reload-begun:limited a:reload-ended")
@@ -201,7 +201,7 @@ func TestTargetLosesCatchUp(t *testing.T) {
 	var backup map[connectors.TopicPartition]int64
 	r.with(func() { backup = maps.Clone(r.offsets) })
 	r.send("s1", "a:2 b:2 . :synced")
-	r.reports("synced:")
+	r.reports("markers:")
 	r.setBroken("a", false)
 	r.has("a", "a:1 a:2")
 	r.shows("a=streaming b=streaming")
