@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -80,6 +81,9 @@ type Options struct {
 	Listen  func(network, addr string) (net.Listener, error)
 	Dial    clusterclient.Dialer
 	Storage *raftnode.Storage
+	// Conversions returns the commands that give the state the format of this version. A new leader stores
+	// them before it assigns a task or answers a request. It is optional, and must not block.
+	Conversions func(*state.State) ([]*commandv1.Command, error)
 }
 
 // Validate names what is missing.
@@ -354,12 +358,38 @@ func (c *Coordinator) begin(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := c.convertState(ctx); err != nil {
+		return err
+	}
 	c.bound.load()
 	c.sessions.Lead()
 	c.term.Store(term)
 	c.leading.Store(true)
 	c.opts.Logger.Info("this node is now the leader", "term", c.raft.Term())
 	c.changed()
+	return nil
+}
+
+// convertState stores the commands of Options.Conversions. After a failure, the next attempt or the
+// next leader gets only the remaining ones.
+func (c *Coordinator) convertState(ctx context.Context) (err error) {
+	if c.opts.Conversions == nil {
+		return nil
+	}
+	var commands []*commandv1.Command
+	c.fsm.View(func(s *state.State) { commands, err = c.opts.Conversions(s) })
+	if err != nil {
+		return err
+	}
+	for _, cmd := range commands {
+		result, err := c.raft.Propose(ctx, command(cmd))
+		if err = cmp.Or(err, result.Err); err != nil {
+			return fmt.Errorf("cannot convert the stored state: %w", err)
+		}
+	}
+	if len(commands) > 0 {
+		c.opts.Logger.Info("the stored pipelines have the format of this version now", "converted", len(commands))
+	}
 	return nil
 }
 
@@ -391,9 +421,6 @@ func (c *registrar) unusedBroker() {
 
 func (c *Coordinator) setCluster(ctx context.Context, now *commandv1.SetCluster) error {
 	cmd := &commandv1.Command{Kind: &commandv1.Command_SetCluster{SetCluster: now}}
-	if needs := state.Needs(cmd); needs > 1 {
-		cmd.Protocol = needs
-	}
 	if _, err := c.raft.Propose(ctx, command(cmd)); err != nil {
 		return fmt.Errorf("cannot store the cluster's settings: %w", err)
 	}
@@ -404,7 +431,7 @@ func (c *Coordinator) setCluster(ctx context.Context, now *commandv1.SetCluster)
 func newBase() uint64 { return uint64(time.Now().UnixMilli()) }
 
 func command(c *commandv1.Command) *commandv1.Command {
-	c.ProposedUnixMs = time.Now().UnixMilli()
+	c.ProposedUnixMs, c.Protocol = time.Now().UnixMilli(), state.Needs(c)
 	return c
 }
 
@@ -430,25 +457,14 @@ func (c *Coordinator) Propose(ctx context.Context, cmd *commandv1.Command) (stat
 	if !c.leading.Load() {
 		return state.Result{}, ErrNotLeader
 	}
-	speak := uint32(0)
-	var tooOld error
-	c.fsm.View(func(s *state.State) { speak, tooOld = s.Protocol(), checkFleetKeys(s, cmd, c.mayBeAlive) })
-	if tooOld != nil {
-		return state.Result{}, tooOld
-	}
-	if a := author.Of(ctx); a != nil && speak >= state.HistoryProtocol {
+	var speak uint32
+	c.fsm.View(func(s *state.State) { speak = s.Protocol() })
+	if a := author.Of(ctx); a != nil {
 		cmd.Author = a
-	} else if a != nil {
-		c.opts.Logger.Warn("the cluster's history does not contain this change, because not all coordinators are upgraded yet",
-			"user", a.User, "node", a.Node, "address", a.Address)
 	}
-	needs := state.Needs(cmd)
-	if needs > speak {
+	if needs := state.Needs(cmd); needs > speak {
 		return state.Result{}, fault.New(fault.Conflict,
 			"Not all coordinators support this request: it needs protocol %d, but a coordinator has only protocol %d. Upgrade all coordinators first (see millrace cluster members)", needs, speak)
-	}
-	if needs > 1 {
-		cmd.Protocol = needs
 	}
 	return c.raft.Propose(ctx, command(cmd))
 }

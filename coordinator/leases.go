@@ -68,12 +68,8 @@ func (p *leasePin) resume() {
 	p.suspended--
 }
 
-const (
-	// longLeaseProtocol is the first protocol whose leaders wait for the stored bound.
-	longLeaseProtocol = 8
-	// boundCheckEvery is how often the leader checks whether it can lower the bound.
-	boundCheckEvery = time.Second
-)
+// boundCheckEvery is how often the leader checks whether it can lower the bound.
+const boundCheckEvery = time.Second
 
 // leaseBound keeps the length of the longest lease in the Raft log, for the next leader.
 type leaseBound struct {
@@ -83,12 +79,12 @@ type leaseBound struct {
 	turn chan struct{}
 }
 
-// read returns the cluster's settings, and whether all coordinators respect their bound.
+// read returns the cluster's settings, and whether they can keep a bound.
 func (b leaseBound) read() (cluster *commandv1.SetCluster, allowLong bool) {
 	b.c.fsm.View(func(s *state.State) {
 		cluster = s.Cluster()
 		// Until the key exists, makeNodeKey may replace the settings.
-		allowLong = s.Protocol() >= longLeaseProtocol && len(cluster.GetNodeKey()) > 0
+		allowLong = len(cluster.GetNodeKey()) > 0
 	})
 	return cluster, allowLong
 }

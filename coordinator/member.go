@@ -274,7 +274,7 @@ func (c *registrar) together(ctx context.Context, client *clusterclient.Client) 
 		case err != nil:
 			away = fmt.Errorf("%d coordinators must be up to create a cluster, but %s does not answer yet: %w", expect, addr, err)
 		case !peer.GetFresh() && peer.GetBootstrapExpect() > 0 && info.ClusterId == "" && slices.Contains(peer.GetMembers(), c.opts.NodeID):
-			made = true // it still waits for others; older versions always say so, and are told by the cluster's id
+			made = true // it still waits for others
 		case !peer.GetFresh():
 			// There may be votes and entries to this node's name that the empty directory does not hold: it must follow first, and so must a stranger.
 			return nil
@@ -409,8 +409,6 @@ func (c *admission) enrol(ctx context.Context, n *clusterv1.NodeInfo, learner, l
 		return nil
 	case n.Id == c.opts.NodeID:
 		// It made the cluster under another address, such as 127.0.0.1:8084. There each of the others would find itself, and count its own vote twice.
-		return c.raft.AddVoter(ctx, n.Id, n.ClusterAddr)
-	case !member && n.Protocol < 2: // knows nothing of learners
 		return c.raft.AddVoter(ctx, n.Id, n.ClusterAddr)
 	case !member && !learner:
 		return ErrRemoved // it knows the cluster, which no longer knows it
@@ -559,11 +557,5 @@ func (c *Coordinator) Restore(ctx context.Context, img *commandv1.Image) error {
 	defer c.restoring.Store(false)
 	c.sessions.Lead()
 	defer c.sessions.Lead()
-	base := uint64(0)
-	c.fsm.View(func(s *state.State) {
-		if s.Protocol() >= state.Needs(&commandv1.Command{Kind: &commandv1.Command_SetCluster{SetCluster: &commandv1.SetCluster{IndexBase: 1}}}) {
-			base = newBase()
-		}
-	})
-	return c.raft.Restore(ctx, state.Transplant(img, now, c.raft.LastIndex(), base))
+	return c.raft.Restore(ctx, state.Transplant(img, now, c.raft.LastIndex(), newBase()))
 }

@@ -224,7 +224,7 @@ func (s server) send(
 	if err := welcome(); err != nil {
 		return err
 	}
-	feed := reconcile.Feed{Worker: worker, Whole: hello.Node.Protocol < 2}
+	feed := reconcile.Feed{Worker: worker}
 	stale := changed // nil while the set has just been looked at
 	var rest <-chan time.Time
 	look := func() error {

@@ -23,9 +23,6 @@ func (l *Loop) deaths(ctx context.Context) error {
 		cmd.Kind = &commandv1.Command_NoteDeaths{NoteDeaths: note}
 		cmd.Protocol = state.Needs(cmd)
 		l.View(func(s *state.State) {
-			if s.Protocol() < cmd.Protocol {
-				return
-			}
 			for _, u := range d.Units {
 				id := state.UnitID{Connector: u.Connector, Task: u.Task}
 				if _, there := s.Connector(u.Connector); there && s.Deaths(id).GetBootId() != d.BootId {

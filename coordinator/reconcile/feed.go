@@ -12,8 +12,6 @@ import (
 // thousand changes of a set of a thousand units would be a million units otherwise. A Feed belongs to one goroutine.
 type Feed struct {
 	Worker string
-	// Whole: the worker knows nothing of changes, and gets the whole set whenever it differs.
-	Whole bool
 	// Grants are added to the functions of the tasks. The caller replaces them before Next.
 	Grants Grants
 
@@ -67,25 +65,9 @@ func (f *Feed) Next(s *state.State, claimed func(state.Assignment) bool) *cluste
 			}
 		}
 	}
-	switch {
-	case !first && len(out.Assignments) == 0 && len(out.Removed) == 0:
+	if !first && len(out.Assignments) == 0 && len(out.Removed) == 0 {
 		return nil
-	case f.Whole:
-		return AssignmentsOf(s, f.Worker, claimed)
 	}
-	return out
-}
-
-// AssignmentsOf is the whole set that a worker is to run, without what is claimed for another.
-func AssignmentsOf(s *state.State, worker string, claimed func(state.Assignment) bool) *clusterv1.Assignments {
-	out := &clusterv1.Assignments{Index: s.Index()}
-	s.Owned(worker, func(a state.Assignment) {
-		if c, ok := s.Connector(a.Unit.Connector); ok && due(c, a) && !claimed(a) {
-			out.Assignments = append(out.Assignments, message(c, a, sight{
-				voids: s.Voids(c.Name), deaths: s.Deaths(a.Unit), function: functionOf(s, c), pipeline: s.PipelineOf(c.Name),
-			}))
-		}
-	})
 	return out
 }
 

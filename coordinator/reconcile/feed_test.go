@@ -97,3 +97,16 @@ func anything(r *rand.Rand, s *state.State) *commandv1.Command {
 	}
 	return &commandv1.Command{Kind: &commandv1.Command_Assign{Assign: a}}
 }
+
+// AssignmentsOf returns all units that a worker is to run, without those claimed for another worker.
+func AssignmentsOf(s *state.State, worker string, claimed func(state.Assignment) bool) *clusterv1.Assignments {
+	out := &clusterv1.Assignments{Index: s.Index()}
+	s.Owned(worker, func(a state.Assignment) {
+		if c, ok := s.Connector(a.Unit.Connector); ok && due(c, a) && !claimed(a) {
+			out.Assignments = append(out.Assignments, message(c, a, sight{
+				voids: s.Voids(c.Name), deaths: s.Deaths(a.Unit), function: functionOf(s, c), pipeline: s.PipelineOf(c.Name),
+			}))
+		}
+	})
+	return out
+}

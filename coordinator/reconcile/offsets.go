@@ -34,7 +34,8 @@ func (l *Loop) offsets(ctx context.Context) error {
 					NoteOffsets: &commandv1.NoteOffsets{Connector: c.Name, Epoch: epoch},
 				},
 			}
-			if cmd.Protocol = state.Needs(cmd); epoch > c.OffsetsEpoch && s.Protocol() >= cmd.Protocol {
+			cmd.Protocol = state.Needs(cmd)
+			if epoch > c.OffsetsEpoch {
 				cmds = append(cmds, cmd)
 			}
 		}

@@ -17,9 +17,6 @@ const (
 	historyBytesMax = 4 << 20
 )
 
-// HistoryProtocol is the protocol that commands with an author need.
-const HistoryProtocol = 5
-
 // History returns what users changed, oldest first. Nobody may change the entries.
 func (s *State) History() []*commandv1.Change { return s.history }
 

@@ -55,9 +55,6 @@ func TestHistory(t *testing.T) {
 	if strings.Join(got, "\n") != strings.Join(want, "\n") {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	if f := s.Image().Format; f != 5 {
-		t.Errorf("the image has format %d", f)
-	}
 }
 
 // The history is bounded by number and by size, also after a restart, and keeps a change that alone is too large.

@@ -12,8 +12,6 @@ import (
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
-const pipelineProtocol = 6
-
 // The refusals that concern pipelines.
 var (
 	ErrPipelineNotFound = errors.New("pipeline not found")

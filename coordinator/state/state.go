@@ -206,48 +206,21 @@ func (s *State) unplace(u UnitID) {
 // Drained reports whether a worker is to run nothing that another can run.
 func (s *State) Drained(worker string) bool { return s.drained[worker] }
 
-// Protocol is the newest protocol that all coordinators speak: what may be stored.
+// Protocol returns the newest protocol that all coordinators speak. A coordinator that is listed with
+// less than commandv1.OldestProtocol does not count: it can only return with a newer version.
 func (s *State) Protocol() uint32 {
 	low := uint32(commandv1.Protocol)
 	for _, n := range s.nodes {
 		if n.Coordinator {
-			low = min(low, max(n.Protocol, 1))
+			low = min(low, max(n.Protocol, commandv1.OldestProtocol))
 		}
 	}
 	return low
 }
 
-// Needs is the protocol that a command needs.
-func Needs(c *commandv1.Command) uint32 {
-	if pipelineChange(c) != nil {
-		return pipelineProtocol
-	}
-	if c.Author != nil {
-		return HistoryProtocol
-	}
-	switch k := c.GetKind().(type) {
-	case *commandv1.Command_PutConnector:
-		if f, _ := FunctionOf(k.PutConnector.Config); f != "" {
-			return 3
-		}
-	case *commandv1.Command_SetDrain, *commandv1.Command_AddTopics, *commandv1.Command_ResetTopics, *commandv1.Command_VoidOffsets:
-		return 2
-	case *commandv1.Command_PutFunction, *commandv1.Command_DeleteFunction:
-		return 3
-	case *commandv1.Command_NoteOffsets, *commandv1.Command_NoteDeaths:
-		return 4
-	case *commandv1.Command_NoteChange:
-		return HistoryProtocol
-	case *commandv1.Command_SetCluster:
-		switch {
-		case len(k.SetCluster.NodeKey) > 0:
-			return 4
-		case k.SetCluster.IndexBase > 0:
-			return 3
-		}
-	}
-	return 1
-}
+// Needs returns the protocol that a node must speak to apply a command. All present commands need
+// only the oldest supported one. A node that is older than that stops at the first of them (I6).
+func Needs(*commandv1.Command) uint32 { return commandv1.OldestProtocol }
 
 // Apply takes the command at an index of Raft's log.
 func (s *State) Apply(index uint64, c *commandv1.Command) Result {
@@ -416,22 +389,13 @@ func (s *State) setDrain(d *commandv1.SetDrain) error {
 	return nil
 }
 
-// The versions of Image's layout. An image is of the oldest that can hold it, so that an older node of a cluster that is being upgraded
-// can take it.
-const (
-	formatFirst  = 1
-	formatSecond = 2 // drained workers, voided offsets, topics
-	formatThird  = 3 // functions, a base of indexes
-	formatFourth = 4 // noted offsets, deaths, the nodes' key
-	formatFifth  = 5 // history
-	formatSixth  = 6 // pipelines
-	formatNewest = formatSixth
-)
+// imageFormat is the version of Image's layout. Each earlier version has a subset of its fields.
+const imageFormat = 6
 
 // Image returns the state as a message, in a fixed order.
 func (s *State) Image() *commandv1.Image {
 	img := &commandv1.Image{
-		Format:    formatFirst,
+		Format:    imageFormat,
 		Index:     s.index,
 		Cluster:   s.cluster,
 		Nodes:     s.Nodes(),
@@ -442,36 +406,16 @@ func (s *State) Image() *commandv1.Image {
 		History:   s.history,
 		Pipelines: s.Pipelines(),
 	}
-	if len(img.Drained) > 0 || len(img.Voided) > 0 {
-		img.Format = formatSecond
-	}
-	noted := len(img.Deaths) > 0 || len(img.Cluster.GetNodeKey()) > 0
 	for _, c := range s.Connectors() {
 		ci := &commandv1.ConnectorImage{
 			Name: c.Name, Config: c.Config, TargetState: c.Target, ConfigIndex: c.ConfigIndex, PlannedIndex: c.PlannedIndex,
 			Generation: c.Generation, CreatedUnixMs: c.CreatedMS, ChangedUnixMs: c.ChangedMS,
 			Topics: c.Topics, TopicsSince: c.TopicsSince, OffsetsEpoch: c.OffsetsEpoch,
 		}
-		noted = noted || c.OffsetsEpoch > 0
-		if len(c.Topics) > 0 || c.TopicsSince > 0 {
-			img.Format = formatSecond
-		}
 		for _, t := range c.TaskConfigs {
 			ci.TaskConfigs = append(ci.TaskConfigs, &commandv1.TaskConfig{Config: t})
 		}
 		img.Connectors = append(img.Connectors, ci)
-	}
-	if len(img.Functions) > 0 || img.Cluster.GetIndexBase() > 0 {
-		img.Format = formatThird
-	}
-	if noted {
-		img.Format = formatFourth
-	}
-	if len(img.History) > 0 {
-		img.Format = formatFifth
-	}
-	if len(img.Pipelines) > 0 {
-		img.Format = formatSixth
 	}
 	for _, a := range s.Assignments() {
 		img.Assignments = append(img.Assignments, &commandv1.AssignmentImage{
@@ -489,7 +433,7 @@ func Transplant(from, into *commandv1.Image, lastIndex, base uint64) *commandv1.
 	out := proto.CloneOf(from)
 	out.Index = max(from.Index, into.Index, lastIndex+into.Cluster.GetIndexBase())
 	out.Nodes, out.Drained = into.Nodes, into.Drained
-	out.Format = max(from.Format, into.Format)
+	out.Format = imageFormat
 	if into.Cluster != nil {
 		id := from.GetCluster().GetClusterId()
 		out.Cluster = proto.CloneOf(into.Cluster)
@@ -514,9 +458,9 @@ func Transplant(from, into *commandv1.Image, lastIndex, base uint64) *commandv1.
 
 // FromImage makes a state of an image, or refuses it whole.
 func FromImage(img *commandv1.Image) (*State, error) {
-	if img.Format > formatNewest {
+	if img.Format > imageFormat {
 		return nil, fmt.Errorf("%w: it has format %d, but this version reads only up to %d",
-			ErrFormat, img.Format, formatNewest)
+			ErrFormat, img.Format, imageFormat)
 	}
 	s := New()
 	s.index, s.cluster = img.Index, img.Cluster

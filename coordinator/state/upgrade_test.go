@@ -254,29 +254,16 @@ func TestCommandOfTheFuture(t *testing.T) {
 	}
 }
 
-// What is stored while coordinators of two versions are in the cluster is what all of them know.
+// A cluster of an old release stops once. Its coordinators that have not returned yet block nothing.
 func TestProtocolOfTheCluster(t *testing.T) {
 	t.Parallel()
 	s := state.New()
-	node := func(index uint64, n *commandv1.Node) {
-		s.Apply(index, &commandv1.Command{Kind: &commandv1.Command_PutNode{PutNode: &commandv1.PutNode{Node: n}}})
-	}
-	node(1, &commandv1.Node{Id: "new", Coordinator: true, Protocol: commandv1.Protocol})
-	node(2, &commandv1.Node{Id: "old worker", Worker: true})
-	if got := s.Protocol(); got != commandv1.Protocol {
-		t.Errorf("protocol %d; workers do not read the log", got)
-	}
-	node(3, &commandv1.Node{Id: "old", Coordinator: true})
-	drain := &commandv1.Command{Kind: &commandv1.Command_SetDrain{SetDrain: &commandv1.SetDrain{Node: "new", Drained: true}}}
-	if s.Protocol() != 1 || state.Needs(drain) != 2 {
-		t.Errorf("protocol %d, a drain needs %d", s.Protocol(), state.Needs(drain))
-	}
-	if f := s.Image().Format; f != 1 {
-		t.Errorf("an image without drains is of format %d, which the old coordinator can't read", f)
-	}
-	s.Apply(4, drain)
-	if f := s.Image().Format; f != 2 {
-		t.Errorf("an image with drains is of format %d", f)
+	away := &commandv1.Node{Id: "away", Coordinator: true, Protocol: 2}
+	s.Apply(1, &commandv1.Command{Kind: &commandv1.Command_PutNode{PutNode: &commandv1.PutNode{Node: away}}})
+	for _, c := range everyCommand() {
+		if needs := state.Needs(c); needs > s.Protocol() || needs < commandv1.OldestProtocol {
+			t.Errorf("the cluster has protocol %d, and %v needs %d", s.Protocol(), c, needs)
+		}
 	}
 }
 

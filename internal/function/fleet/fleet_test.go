@@ -107,9 +107,9 @@ func TestWorkersWanted(t *testing.T) {
 
 func TestKeysMatchConnector(t *testing.T) {
 	t.Parallel()
-	for _, key := range []string{InstancesMax, CallsMax, CallsPerSecond, OrderBy, OnSlow, ChangeTimeout} {
-		if _, declared := transform.Spec().Lookup(key); !declared || !NeedsProtocol("transforms.a."+key, Auto) {
-			t.Errorf("%s is not declared, or old nodes would get it", key)
+	for _, key := range []string{InstancesMax, CallsMax, CallsPerSecond, OrderBy, OnSlow} {
+		if _, declared := transform.Spec().Lookup(key); !declared {
+			t.Errorf("%s is not declared", key)
 		}
 	}
 	v, _ := transform.Spec().Parse(map[string]string{InstancesMax: Auto})

@@ -13,9 +13,6 @@ import (
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
-// Protocol is the first protocol whose nodes know auto, the caps and hosted instances.
-const Protocol = 8
-
 // These constants repeat those of the transform connector, which coordinators may not import.
 const (
 	InstancesMax     = "function.instances.max"
@@ -23,8 +20,6 @@ const (
 	CallsPerSecond   = "function.calls.per.second"
 	OrderBy          = "function.order.by"
 	OnSlow           = "function.on.slow"
-	ChangeTimeout    = "function.change.timeout.ms"
-	Transactions     = "function.transactions"
 	Auto             = "auto"
 	AutoInstancesMax = 256
 )
@@ -35,22 +30,6 @@ func IsAuto(settings ...map[string]string) bool {
 		if value, ok := s[InstancesMax]; ok {
 			return strings.EqualFold(strings.TrimSpace(value), Auto)
 		}
-	}
-	return false
-}
-
-// NeedsProtocol reports whether only nodes of Protocol understand a setting. The key may have the
-// prefix of a transform.
-func NeedsProtocol(key, value string) bool {
-	if rest, inline := strings.CutPrefix(key, "transforms."); inline {
-		_, name, _ := strings.Cut(rest, ".function.")
-		key = "function." + name
-	}
-	switch key {
-	case InstancesMax:
-		return IsAuto(map[string]string{key: value})
-	case CallsMax, CallsPerSecond, OrderBy, OnSlow, ChangeTimeout, Transactions:
-		return true
 	}
 	return false
 }
