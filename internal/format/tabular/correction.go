@@ -1,7 +1,6 @@
 package tabular
 
 import (
-	"context"
 	"slices"
 
 	"github.com/millrace/millrace/internal/format/notation"
@@ -19,7 +18,6 @@ func (l *layout) adoptSettings(o *options) (outdated bool) {
 	for _, c := range l.Columns {
 		d, given := o.declared(c.Name), o.givenFor(c.Name)&kindOf(familyOf(c.Type))
 		l.editHabit(c.Name, func(h *habit) {
-			h.Older = h.Older || !l.Detects
 			switch {
 			case d != nil && c.Type == typeText:
 				outdated = outdated || !keepsText(familyOf(d.typ))
@@ -35,23 +33,6 @@ func (l *layout) adoptSettings(o *options) (outdated bool) {
 		})
 	}
 	return outdated
-}
-
-// reviewOlder examines the first records for the tables of an earlier release, so that the status
-// does not depend on a new delivery. If that fails, later records give the same remarks.
-func (t *task) reviewOlder(ctx context.Context, stored []layout) {
-	isOlder := func(l layout) bool { return l.Name != "" && !l.Detects && !l.Events }
-	if !t.rereads || !slices.ContainsFunc(stored, isOlder) {
-		return
-	}
-	records, _ := t.firstRecords(ctx)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	first := deliveries{catalog: t.catalog}
-	first.addRecords(records)
-	if first.interpret(nil) == nil {
-		first.store(map[string]*table{})
-	}
 }
 
 // trial has the types that a reload has found so far for a table's columns of text.

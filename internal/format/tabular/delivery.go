@@ -125,7 +125,7 @@ func (d *delivery) newColumn(name string) *columnValues {
 		name: name, habit: d.table.Habits[name], typ: d.table.slots[name].typ, given: d.givenFor(name),
 		isKey: slices.Contains(d.key, name), declared: d.declared(name) != nil, masked: d.tableUses.mayMask(name),
 	}
-	mayBeTyped := c.habit.Older || c.habit.Empty || d.onTrial && c.habit.Remark != ""
+	mayBeTyped := c.habit.Empty || d.onTrial && c.habit.Remark != ""
 	switch {
 	case c.declared && d.declared(name).unitUS > 0:
 		c.typ = typeNumber

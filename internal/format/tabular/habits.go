@@ -18,8 +18,6 @@ type habit struct {
 	// AssumedIn.
 	Assumed   notation.Reading `json:"assumed,omitempty"`
 	AssumedIn string           `json:"assumed_in,omitempty"`
-	// Older is true for a column of a release that knew only plain numbers and dates.
-	Older bool `json:"older,omitempty"`
 	// Empty is true if the column is text because its first values were null.
 	Empty bool `json:"empty,omitempty"`
 	// Firm is true if the type also applies to a copy that has the column as text.
@@ -42,8 +40,6 @@ const (
 	remarkRounded remark = "rounded"
 	// remarkMixed means that deliveries have different conventions.
 	remarkMixed remark = "mixed"
-	// remarkUnproven means that an older column reads 1.200 as 1.2 without a proof.
-	remarkUnproven remark = "unproven"
 	// remarkMisread means that values have contradicted an assumed convention.
 	remarkMisread remark = "misread"
 )
@@ -57,7 +53,7 @@ func (h *habit) remark(r remark, place string) {
 
 func (h *habit) equal(o habit) bool {
 	readings := h.Seen == o.Seen && h.Assumed == o.Assumed && h.AssumedIn == o.AssumedIn
-	marks := h.Older == o.Older && h.Empty == o.Empty && h.Firm == o.Firm
+	marks := h.Empty == o.Empty && h.Firm == o.Firm
 	return readings && marks && h.Remark == o.Remark && slices.Equal(h.Separators, o.Separators)
 }
 

@@ -145,13 +145,6 @@ func (c *columnValues) applyDefaults(d *delivery, onlyPoints, isUsual bool) {
 	_, isInteger := integerBits[familyOf(c.typ)]
 	hasFraction := c.hasAmbiguous(func(text, zeros []byte) bool { return !bytes.HasSuffix(text, zeros) }, "000")
 	switch {
-	case onlyPoints && c.habit.Older && c.typ != "":
-		if c.reading == notation.Comma {
-			c.habit.remark(remarkMisread, d.file)
-		} else if c.reading != notation.Point && !isUsual {
-			c.habit.remark(remarkUnproven, d.file)
-		}
-		c.choice = choice{notation.Point, byAssumption}
 	case c.reading != 0:
 	case isUsual:
 		c.reading = notation.Point

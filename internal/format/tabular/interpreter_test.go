@@ -213,7 +213,7 @@ func TestReloadRestoresType(t *testing.T) {
 	}
 }
 
-func TestOlderTableKeepsItsReading(t *testing.T) {
+func TestMisreadTableOfRelease4IsCorrected(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t)
 	for name, text := range map[string]string{
@@ -227,11 +227,15 @@ func TestOlderTableKeepsItsReading(t *testing.T) {
 	}
 	f.write("a.csv", "id;n;p\n1;1.200;3,50\n")
 	f.restart("table.key=id")
-	if got := f.task.table("public.t").Habits["n"].Remark; got != remarkMisread {
-		t.Errorf("before any new record, the remark is %q", got)
+	if len(f.task.state.Reloads) != 1 {
+		t.Errorf("the reloads are %v, want one of the table", f.task.state.Reloads)
 	}
-	expect(t, rowsIn(f.sync()), "1|1.200|3,50")
+	expect(t, slices.Compact(rowsIn(f.sync())), "1|1200|3,50")
 	f.expectNote("Column p of table public.t is text")
+	f.restart("table.key=id")
+	if again := rowsIn(f.sync()); len(again) > 0 {
+		t.Errorf("a second start reloads the table again: %q", again)
+	}
 	f.restart("table.key=id", "record.decimal=,", "table.columns.p=decimal")
 	expect(t, rowsIn(f.sync()), "1|1200|3.50")
 }

@@ -75,8 +75,6 @@ func (t *table) remarkOn(c column, reloads bool) connectors.Finding {
 	case remarkMixed:
 		fact = "has had more than one " + subjectOf(kind)
 		fix = "A value such as " + example + " now waits unless its file shows the reading."
-	case remarkUnproven:
-		fact = "reads a value such as 1.200 as 1.2, but it may mean 1200"
 	case remarkMisread:
 		fact = "may have misread values such as " + example + ", because other values show another " + subjectOf(kind)
 	default:

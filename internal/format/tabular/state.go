@@ -36,9 +36,6 @@ type state struct {
 	Reloads []waitingReload `json:"reloads,omitempty"`
 	// Ordered is the highest ID of the orders that have become Reloads.
 	Ordered uint64 `json:"ordered,omitempty"`
-	// Versions is false for a connector of an earlier release. It keeps polling only an API's last
-	// page, and lets the file win that it has read last.
-	Versions bool `json:"versions,omitempty"`
 	// Revised names the last file whose second read may have repeated or reverted rows.
 	Revised   string    `json:"revised,omitempty"`
 	Delivered delivered `json:"delivered,omitzero"`
@@ -65,13 +62,15 @@ func readNote(ctx context.Context, tc connectors.SourceContext, name string, v a
 
 // restore reads the notes, and plans the reloads that a changed config needs.
 func (t *task) restore(ctx context.Context) error {
-	known, err := readNote(ctx, t.tc, stateNote, &t.state)
+	var stored storedState
+	known, err := readNote(ctx, t.tc, stateNote, &stored)
 	if err != nil {
 		return err
 	}
-	if !known && t.rereads {
+	if known {
+		t.adoptState(stored)
+	} else if t.rereads {
 		t.state.LoadingSinceMS, t.state.Again = time.Now().UnixMilli(), len(t.requests) > 0
-		t.state.Versions = true
 	}
 	if t.state.Delivered.Spared > 0 { // the refused records may fit a changed config
 		t.state.Delivered.Version = ""
@@ -79,7 +78,7 @@ func (t *task) restore(ctx context.Context) error {
 	// A later connector starts above all numbers of this one, unless it has had a million rows a
 	// second.
 	t.number = time.Now().UnixMicro()
-	layouts := make([]layout, len(t.state.Tables))
+	layouts := make([]storedLayout, len(t.state.Tables))
 	reads, each := errgroup.WithContext(ctx) // concurrent reads share one pass over the topic
 	reads.Go(func() error { _, err := readNote(each, t.tc, numberNote, &t.number); return err })
 	reads.Go(func() error { return t.waiter.restore(each, t.tc) })
@@ -106,12 +105,13 @@ func (t *task) restore(ctx context.Context) error {
 	if err := t.restoreTables(layouts); err != nil {
 		return err
 	}
-	t.reviewOlder(ctx, layouts)
+	t.correctFormerColumns(ctx, layouts)
 	return nil
 }
 
-func (t *task) restoreTables(layouts []layout) error {
-	for _, l := range layouts {
+func (t *task) restoreTables(layouts []storedLayout) error {
+	for _, stored := range layouts {
+		l := stored.layout
 		if l.Name == "" { // a user has deleted the note, and the next records describe the table again
 			continue
 		}
@@ -165,5 +165,5 @@ func (t *task) saveTable(b *connectors.Batch, table *table) {
 	if !slices.Contains(t.state.Tables, table.id()) {
 		t.state.Tables, t.unsaved = append(t.state.Tables, table.id()), true
 	}
-	b.Notes = append(b.Notes, note(tableNote+table.id(), table.layout))
+	b.Notes = append(b.Notes, note(tableNote+table.id(), storedLayout{layout: table.layout, Detects: true}))
 }

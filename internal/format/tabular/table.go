@@ -33,10 +33,8 @@ type layout struct {
 	OwnKey bool `json:"own_key,omitempty"`
 	// OtherKeys is true if a message's key has differed from the key column, so a tombstone names no
 	// row.
-	OtherKeys bool `json:"other_keys,omitempty"`
-	// Detects is false in the note of a release that had no Habits.
-	Detects bool             `json:"detects,omitempty"`
-	Habits  map[string]habit `json:"habits,omitempty"`
+	OtherKeys bool             `json:"other_keys,omitempty"`
+	Habits    map[string]habit `json:"habits,omitempty"`
 }
 
 type column struct {
@@ -107,7 +105,7 @@ func newTable(o *options, l layout) (*table, error) {
 		layout: l, topic: o.prefix + "." + l.id(), shape: &record.Table{Database: l.Schema, Name: l.Name},
 		slots: map[string]slot{}, definition: &connectors.TableDefinition{ID: l.id(), Irreplaceable: true},
 	}
-	t.Detects, t.uses = true, o.usesOf(l.id())
+	t.uses = o.usesOf(l.id())
 	for i, c := range l.Columns {
 		if err := checkName(c.Name); err != nil {
 			return nil, err

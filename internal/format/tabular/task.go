@@ -91,6 +91,8 @@ type task struct {
 	heldUntil time.Time
 	asked     []string
 	orders    []connectors.ReloadRequest
+	// byPosition means that the stored rows of an API came from its last page, and cannot be recognized.
+	byPosition bool
 }
 
 // prepare parses the config. The wrapped task gets no transforms, so it leaves its values as they
@@ -180,7 +182,7 @@ func (t *task) Poll(ctx context.Context) (b *connectors.Batch, err error) {
 	}
 	t.within = b != nil && b.Within
 	if b != nil && t.unsaved && t.waiter.err == nil { // the state may know a batch that waits
-		b.Notes, t.unsaved = append(b.Notes, note(stateNote, t.state)), false
+		b.Notes, t.unsaved = append(b.Notes, note(stateNote, t.storedState())), false
 	}
 	return b, err
 }

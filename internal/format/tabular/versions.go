@@ -41,7 +41,7 @@ func (t *task) deliverySource() versioned.Source {
 		return nil
 	}
 	traits := source.DeliveryTraits(t.tc.Config)
-	if rereads := traits.Rereads && t.state.Versions && t.tc.State != nil; rereads || t.complete != "" {
+	if rereads := traits.Rereads && !t.byPosition && t.tc.State != nil; rereads || t.complete != "" {
 		return source
 	}
 	if traits.Paged {
@@ -78,7 +78,7 @@ func (t *task) takeRevision(b *connectors.Batch) (found bool) {
 	case revision.Touched:
 		t.askReloadFrom(revision.File)
 	case keyed && revision.Next == "":
-	case keyed && t.state.Versions:
+	case keyed && t.rereads:
 		t.askReloadFrom(revision.Next)
 	default:
 		t.state.Revised, t.unsaved = revision.File, true
