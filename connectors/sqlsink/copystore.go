@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"time"
 
@@ -53,35 +52,14 @@ func (c *copyStore) Load(ctx context.Context) (states []*follow.State, err error
 	}
 	c.committed, c.saved = map[string]savedCopy{}, map[string]savedCopy{}
 	for _, row := range rows {
-		var stored storedCopy
-		if err := json.Unmarshal([]byte(row[0]), &stored); err != nil {
-			return nil, fmt.Errorf("a row of table %s is damaged; delete it: %w", c.statesTable(), err)
-		}
-		if err := c.finishRenaming(ctx, &stored); err != nil {
+		s, err := c.readState(ctx, row[0])
+		if err != nil {
 			return nil, err
 		}
-		s := stored.state()
 		states, c.committed[s.Key] = append(states, s), savedCopy{s.Target, row[0], c.findings(s)}
 	}
 	c.report()
 	return states, nil
-}
-
-// finishRenaming finds out whether an earlier release has renamed the columns before its crash.
-func (c *copyStore) finishRenaming(ctx context.Context, stored *storedCopy) error {
-	if stored.Renaming == nil {
-		return nil
-	}
-	defer c.db.Unlock()
-	if err := c.lockDDL(ctx); err != nil {
-		return err
-	}
-	columns, err := c.db.Columns(ctx, stored.Target)
-	named := func(c sqldb.Column, name string) bool { return c.Name == name }
-	if !slices.EqualFunc(columns, stored.Renaming.Before, named) {
-		stored.Layout, stored.Todo = stored.Renaming.Layout, stored.Renaming.Todo
-	}
-	return c.failed("read columns of "+stored.Target, err)
 }
 
 // Save implements follow.Store.

@@ -33,7 +33,7 @@ type copyDetails struct {
 	// names the columns that lack them.
 	FollowsCollations bool                 `json:"follows_collations,omitempty"`
 	Answers           []connectors.Finding `json:"answers,omitempty"`
-	// relax are columns that must accept NULL, from the unfinished event of an earlier release.
+	// relax are columns that must accept NULL when the present event ends.
 	relax []string
 }
 
@@ -44,8 +44,7 @@ func newCopy(d copyDetails) *follow.State {
 	return &follow.State{Key: sqldb.ShortHash(d.Connector, d.ID), ID: d.Connector + "/" + d.ID, Details: &d}
 }
 
-// storedCopy is the stored form of a stream's table. Fields are only added, so that a task can move
-// to a node of an earlier release during an upgrade.
+// storedCopy is the stored form of a stream's table. readState decodes it.
 type storedCopy struct {
 	copyDetails
 	// Source is the table's present name, as schema.name. Shard is its value in the shard column.
@@ -58,31 +57,19 @@ type storedCopy struct {
 	Layout  tables.Layout     `json:"layout"`
 	Aliases map[string]string `json:"aliases,omitempty"`
 	Todo    storedTodo        `json:"todo,omitzero"`
-	// Renaming is only read.
-	Renaming *renaming `json:"renaming,omitempty"`
 	// Reload is in progress, and Reloaded is the ID of the last finished one.
 	Reload   *storedReload `json:"loading,omitempty"`
 	Reloaded string        `json:"reloaded,omitempty"`
-	// Differs says why the copy is wrong until its next reload. Earlier releases store no Flaw.
-	Differs string              `json:"differs,omitempty"`
-	Flaw    *connectors.Finding `json:"flaw,omitempty"`
-	Guard   follow.Guard        `json:"guard,omitzero"`
+	// Flaw says why the copy is wrong until its next reload.
+	Flaw  *connectors.Finding `json:"flaw,omitempty"`
+	Guard follow.Guard        `json:"guard,omitzero"`
 
 	Continuity follow.Continuity `json:"continuity,omitzero"`
 }
 
 type storedTodo struct {
 	follow.Todo
-	Relax   []string `json:"relax,omitempty"`
-	DropKey bool     `json:"drop_key,omitempty"`
-}
-
-// renaming is an earlier release's journal of a statement that renames several columns. The statement
-// has run if the table's columns are no longer Before, in that order.
-type renaming struct {
-	Before []string      `json:"before"`
-	Layout tables.Layout `json:"layout"`
-	Todo   storedTodo    `json:"todo"`
+	Relax []string `json:"relax,omitempty"`
 }
 
 type storedReload struct {
@@ -99,7 +86,7 @@ const withoutSide = "direct"
 func storedCopyOf(s *follow.State, shardColumn string) storedCopy {
 	c := storedCopy{
 		copyDetails: *detailsOf(s), Source: s.Name, Origin: s.Origin, Target: s.Target, Dropped: s.Dropped, Naming: s.Naming,
-		Layout: s.Layout, Aliases: s.Aliases, Todo: storedTodo{s.Todo, detailsOf(s).relax, s.Todo.Rekey}, Flaw: s.Flaw,
+		Layout: s.Layout, Aliases: s.Aliases, Todo: storedTodo{s.Todo, detailsOf(s).relax}, Flaw: s.Flaw,
 		Guard: s.Guard, Continuity: s.Continuity,
 	}
 	if s.Layout.Has(shardColumn) {
@@ -107,9 +94,6 @@ func storedCopyOf(s *follow.State, shardColumn string) storedCopy {
 	}
 	if !s.Complete {
 		c.Digest = ""
-	}
-	if s.Flaw != nil {
-		c.Differs = s.Flaw.Message
 	}
 	switch r := s.Begun; {
 	case s.Ended.Side != "": // its event comes again, and ends it again
@@ -125,13 +109,9 @@ func storedCopyOf(s *follow.State, shardColumn string) storedCopy {
 func (c *storedCopy) state() *follow.State {
 	c.relax = c.Todo.Relax
 	s := newCopy(c.copyDetails)
-	s.Name, s.Origin, s.Target, s.Dropped, s.Naming = c.Source, cmp.Or(c.Origin, c.Shard), c.Target, c.Dropped, c.Naming
+	s.Name, s.Origin, s.Target, s.Dropped, s.Naming = c.Source, c.Origin, c.Target, c.Dropped, c.Naming
 	s.Layout, s.Aliases, s.Todo, s.Complete = c.Layout, c.Aliases, c.Todo.Todo, c.Digest != ""
-	s.Todo.Rekey, s.Ended.ID = s.Todo.Rekey || c.Todo.DropKey, c.Reloaded
-	s.Guard, s.Continuity = c.Guard, c.Continuity
-	if s.Flaw = c.Flaw; c.Flaw == nil && c.Differs != "" {
-		s.Differ(c.Differs)
-	}
+	s.Ended.ID, s.Guard, s.Continuity, s.Flaw = c.Reloaded, c.Guard, c.Continuity, c.Flaw
 	if r := c.Reload; r != nil {
 		if s.Begun, s.Heals = (follow.Reload{ID: r.ID, Keeps: r.Keeps}), r.Heals; r.Method != withoutSide {
 			s.Begun.Side, s.Begun.Stamp = r.Method, 1
