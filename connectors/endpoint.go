@@ -159,8 +159,6 @@ type SourceRequest struct {
 	// ReloadColumns is a regular expression on schema.table.column, or empty for none. The source reloads
 	// a table if such a column is dropped, retyped, or added with values.
 	ReloadColumns string
-	// Stored has the keys that the pipeline has set for a source that continues. It is nil for a new one.
-	Stored map[string]string
 }
 
 // TargetEndpoint is the part of an Endpoint that only targets have.

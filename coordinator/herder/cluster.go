@@ -145,7 +145,7 @@ func (bm *BackupManager) Restore(ctx context.Context, b *api.Backup, force bool)
 	if n := len(bm.connectorNames()); n > 0 && !force {
 		return nil, fault.New(fault.Conflict, "The restore would replace the %d connectors of this cluster: use a new cluster, or set force", n)
 	}
-	notes, err := bm.reconcileBackup(ctx, img)
+	img, notes, err := bm.reconcileBackup(ctx, img)
 	if err != nil {
 		return nil, err
 	}

@@ -21,24 +21,12 @@ import (
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/watch"
-	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
+	"github.com/millrace/millrace/internal/upgrade"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
 // memberCheckTime limits the check of a pipeline's connector. It can be longer than Kafka Connect's clients wait.
 const memberCheckTime = 15 * time.Second
-
-// ordersProtocol is the first protocol whose nodes know orders.
-const ordersProtocol = 7
-
-// contextProtocol is the first protocol whose nodes know the context of transactions.
-const contextProtocol = 8
-
-// savedRowsProtocol is the first protocol whose nodes mark changes, and save the rows that they replace.
-const savedRowsProtocol = 9
-
-// spreadProtocol is the first protocol whose nodes can spread and gather the tasks of a sink.
-const spreadProtocol = 9
 
 // Pipelines returns the service that manages pipelines.
 func (h *Herder) Pipelines() *pipeline.Service { return h.pipelines }
@@ -72,21 +60,23 @@ func pipelineOf(pipelines *pipeline.Service, connector string) *stored.Pipeline 
 // storedSpec is the JSON of a pipeline in the Raft state.
 type storedSpec struct {
 	api.PipelineSpec
+	upgrade.Stamp
 	CutOver bool     `json:"cut_over,omitempty"`
 	Skipped []string `json:"skipped,omitempty"`
-	Heals   bool     `json:"heals,omitempty"`
 	Returns bool     `json:"returns,omitempty"`
 
 	CutoverRequest *api.StartCheck  `json:"cutover_request,omitempty"`
 	Intent         *stored.Intent   `json:"intent,omitempty"`
 	Outdated       *stored.Outdated `json:"outdated,omitempty"`
 
-	Feeds map[string]stored.Feed `json:"feeds,omitempty"`
+	Feeds       map[string]stored.Feed `json:"feeds,omitempty"`
+	Corrections []stored.Correction    `json:"corrections,omitempty"`
 }
 
 func encodeSpec(p *stored.Pipeline) (string, error) {
 	text, err := json.Marshal(storedSpec{
-		p.Spec, p.CutOver, p.Skipped, p.Heals, p.Returns, p.CutoverRequest, p.Intent, p.Outdated, p.Feeds,
+		p.Spec, upgrade.CurrentStamp(), p.CutOver, p.Skipped, p.Returns, p.CutoverRequest, p.Intent, p.Outdated,
+		p.Feeds, p.Corrections,
 	})
 	return string(text), err
 }
@@ -137,7 +127,7 @@ func pipelinesOf(s *state.State, name string) (list []*stored.Pipeline) {
 		p := &stored.Pipeline{ID: entry.Id, Index: entry.Index, Created: time.UnixMilli(entry.CreatedUnixMs)}
 		var spec storedSpec
 		_ = json.Unmarshal([]byte(entry.Spec), &spec) // a pipeline from a damaged backup can still be deleted
-		p.Spec, p.CutOver, p.Skipped, p.Heals = spec.PipelineSpec, spec.CutOver, spec.Skipped, spec.Heals
+		p.Spec, p.CutOver, p.Skipped, p.Corrections = spec.PipelineSpec, spec.CutOver, spec.Skipped, spec.Corrections
 		p.Spec.Name, p.Returns, p.CutoverRequest = entry.Name, spec.Returns, spec.CutoverRequest
 		p.Intent, p.Outdated, p.Feeds = spec.Intent, spec.Outdated, spec.Feeds
 		for _, m := range entry.Members {
@@ -152,23 +142,31 @@ func pipelinesOf(s *state.State, name string) (list []*stored.Pipeline) {
 	return list
 }
 
-func (c pipelineCluster) Store(ctx context.Context, p *stored.Pipeline, detail string) error {
-	spec, err := encodeSpec(stored.WithFeeds(ctx, c, p))
+// putCommand returns the command that stores a pipeline with its connectors.
+func putCommand(p *stored.Pipeline, detail string) (*commandv1.Command, error) {
+	spec, err := encodeSpec(p)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	entry := &commandv1.Pipeline{Name: p.Spec.Name, Spec: spec, Id: p.ID}
 	put := &commandv1.PutPipeline{Pipeline: entry, ExpectedIndex: p.Index, Detail: detail}
-	members, _ := watch.WithReaders(p)
-	for _, m := range members {
+	for _, m := range watch.WithReaders(p) {
 		entry.Members = append(entry.Members, &commandv1.PipelineMember{Connector: m.Name, Role: m.Role, Part: m.Part})
 		connector := &commandv1.PutConnector{Name: m.Name, Config: m.Config, InitialState: m.State}
 		put.Connectors = append(put.Connectors, connector)
 	}
+	return &commandv1.Command{Kind: &commandv1.Command_PutPipeline{PutPipeline: put}}, nil
+}
+
+func (c pipelineCluster) Store(ctx context.Context, p *stored.Pipeline, detail string) error {
+	command, err := putCommand(stored.WithFeeds(ctx, c, p), detail)
+	if err != nil {
+		return err
+	}
 	if detail == "" {
 		ctx = author.With(ctx, nil)
 	}
-	err = c.propose(ctx, p.Spec.Name, &commandv1.Command{Kind: &commandv1.Command_PutPipeline{PutPipeline: put}})
+	err = c.propose(ctx, p.Spec.Name, command)
 	if err == nil && p.Index > 0 { // a backup may have the former definition
 		c.fingerprints.await(ctx, p.Spec.Name)
 	}
@@ -185,31 +183,12 @@ func (c pipelineCluster) SetState(ctx context.Context, name string, target comma
 }
 
 func (c pipelineCluster) Workers() (n int) {
-	nodes := c.cluster.Info().Nodes
-	for _, node := range nodes {
+	for _, node := range c.cluster.Info().Nodes {
 		if node.Worker && c.cluster.WorkerAlive(node.Id) {
 			n++
-			if slices.ContainsFunc(nodes, func(o *clusterv1.NodeInfo) bool { return o.Alive && o.Version != node.Version }) {
-				return 1
-			}
 		}
 	}
 	return n
-}
-
-func (c pipelineCluster) KnowsOrders() bool { return c.allSpeak(ordersProtocol) }
-
-func (c pipelineCluster) KnowsContext() bool { return c.allSpeak(contextProtocol) }
-
-func (c pipelineCluster) KnowsSavedRows() bool { return c.allSpeak(savedRowsProtocol) }
-
-func (c pipelineCluster) KnowsSpreading() bool { return c.allSpeak(spreadProtocol) }
-
-// allSpeak reports whether all live nodes know a protocol.
-func (c pipelineCluster) allSpeak(protocol int) bool {
-	return !slices.ContainsFunc(c.cluster.Info().Nodes, func(n *clusterv1.NodeInfo) bool {
-		return n.Alive && int(n.Protocol) < protocol
-	})
 }
 
 func (c pipelineCluster) FunctionVersion(name string) (version string) {

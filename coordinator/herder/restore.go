@@ -12,27 +12,32 @@ import (
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
-// reconcileBackup edits the image of a backup before it is restored, so that no pipeline starts
-// with an older definition than that of its offsets and copies. It returns notes for the user.
-func (bm *BackupManager) reconcileBackup(ctx context.Context, backup *commandv1.Image) ([]string, error) {
+// reconcileBackup returns the image of a backup as it must be restored, with notes for the user. No
+// pipeline may start with an older definition than that of its offsets and copies.
+func (bm *BackupManager) reconcileBackup(
+	ctx context.Context, backup *commandv1.Image,
+) (_ *commandv1.Image, notes []string, _ error) {
 	if len(backup.Pipelines) == 0 {
-		return nil, nil
+		return backup, nil, nil
 	}
 	latest, err := bm.fingerprints.read(ctx, backup.GetCluster().GetClusterId())
 	if err != nil {
-		return nil, fault.New(fault.Unavailable, "Nothing was restored, because Kafka must first tell which pipelines "+
-			"have changed after the backup: %v", err)
+		return nil, nil, fault.New(fault.Unavailable, "Nothing was restored, because Kafka must first tell which "+
+			"pipelines have changed after the backup: %v", err)
 	}
 	live, err := bm.leader.Image(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	r := &restoration{image: backup, latest: latest}
+	if err := r.convertPipelines(); err != nil {
+		return nil, nil, err
+	}
 	if err := r.keepLater(live); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	err = r.holdOutdated()
-	return r.notes, err
+	return r.image, r.notes, err
 }
 
 // restoration is an image that is about to be restored.

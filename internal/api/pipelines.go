@@ -27,7 +27,7 @@ type PipelineSpec struct {
 	// Approved lists, with on_new: hold, the columns of each schema.table that may be copied.
 	Approved map[string][]string `json:"approved,omitempty" yaml:"approved,omitempty"`
 	// Enums says whether steps on whole messages and audit logs see the names of MySQL's ENUM and SET
-	// values. A new pipeline gets names. Without the key, a stored pipeline keeps its choice.
+	// values. The default is names.
 	Enums string `json:"enums,omitempty" yaml:"enums,omitempty" enum:"names,numbers"`
 	// Targets are the systems that the pipeline writes to.
 	Targets []PipelineTarget `json:"targets" yaml:"targets"`
@@ -100,7 +100,7 @@ type PipelineTarget struct {
 	// is send. HTTP, notifications and functions get none.
 	Truncations string `json:"truncations,omitempty" yaml:"truncations,omitempty" enum:"send,omit"`
 	// OnError is as in a step, for the rows on which a target of events fails.
-	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"suspend-table,suspend-row,wait,park"`
+	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"suspend-table,suspend-row"`
 	// OrderBy is as in a step, for Function and for an HTTP target.
 	OrderBy []string `json:"order_by,omitempty" yaml:"order_by,omitempty"`
 	// Per is change by default. With transaction, Function gets all selected changes of a source's
@@ -165,14 +165,17 @@ type PipelineStep struct {
 	// Tables are the patterns of the tables that pass through the step. Empty means all.
 	Tables []string `json:"tables,omitempty" yaml:"tables,omitempty"`
 	// OnError says what a failed row suspends: its table (suspend-table, the default), or only itself
-	// (suspend-row). wait and park are their former names.
-	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"suspend-table,suspend-row,wait,park"`
+	// (suspend-row).
+	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"suspend-table,suspend-row"`
 	// OrderBy lists columns. A function gets the changes of a table that have equal values in them one
 	// after another. The changes of one row always keep their order.
 	OrderBy []string `json:"order_by,omitempty" yaml:"order_by,omitempty"`
 	// OnSlow selects the tables that wait for a slow function: all (wait), or only the slow table, in Kafka
 	// (queue). The default is queue for a function with --max auto, and otherwise wait.
 	OnSlow string `json:"on_slow,omitempty" yaml:"on_slow,omitempty" enum:"wait,queue"`
+	// OwnConnector runs the step in a connector of its own, although it could run inside a source or
+	// target. Its input then passes Kafka, and so do the values that it masks.
+	OwnConnector bool `json:"own_connector,omitempty" yaml:"own_connector,omitempty"`
 	// Config has further keys of a transform connector.
 	Config map[string]string `json:"config,omitempty" yaml:"config,omitempty"`
 }

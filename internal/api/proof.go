@@ -14,8 +14,7 @@ type VerifySettings struct {
 	// RowsPerSecond limits the background comparison. By default, all pipelines of a database server
 	// share the rate in the node setting sweep-rows-per-second.
 	RowsPerSecond int `json:"rows_per_second,omitempty" yaml:"rows_per_second,omitempty"`
-	// Repair says whether the background comparison repairs a table that differs. The default is true,
-	// except in a pipeline that an earlier release has created.
+	// Repair says whether the background comparison repairs a table that differs. The default is true.
 	Repair *bool `json:"repair,omitempty" yaml:"repair,omitempty"`
 	// SavedRows is the time for which a target keeps the rows that automatic work has replaced, such as 72h.
 	// The default is 14 days. With off, Millrace asks before it replaces a row.

@@ -268,6 +268,7 @@ func taken(err error) error {
 func (n *node) newCoordinator(isWorker, embeddedBroker bool) error {
 	var err error
 	n.coord, err = coordinator.New(coordinator.Options{
+		Conversions:     herder.Conversions,
 		NodeID:          n.id,
 		ClusterName:     n.v.String(config.ClusterName),
 		DataDir:         n.v.String(config.NodeData),

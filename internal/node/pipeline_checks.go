@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline/live"
 	"github.com/millrace/millrace/internal/telemetry/obs"
+	"github.com/millrace/millrace/internal/upgrade"
 	"github.com/millrace/millrace/internal/verify/pipelinecheck"
 	"github.com/millrace/millrace/internal/verify/remote"
 )
@@ -37,6 +38,9 @@ func (n *node) setUpComparisons() func(context.Context) {
 	h.Comparer, pipelines.Live.Proofs = n.compare, s.Proofs
 	pipelines.Planner.TakesTransactions, pipelines.Planner.IsDeterministic = n.takesTransactions, n.isDeterministic
 	pipelines.Leader.SweepRates = config.SweepRates(n.v)
+	pipelines.Leader.Correct = func(ctx context.Context, name string) error {
+		return upgrade.Correct(ctx, pipelines.Rollout, name)
+	}
 	pipelines.Monitor.Comparisons, pipelines.Waiter.Probe = s.Comparisons, s.Probe
 	h.ComparisonRunner.SetProver(s)
 	n.metrics.Add(func(emit obs.Emit) {
@@ -78,6 +82,9 @@ func (n *node) proveDuringTerm(ctx context.Context, s *pipelinecheck.Service) {
 		var memory live.Memory = results
 		if !term.Restored {
 			memory = noMemory{}
+		}
+		for _, p := range n.herder.Pipelines().Live.All() {
+			upgrade.AddCopyStates(memory, p, s.Proofs(p.Spec.Name))
 		}
 		running.Go(func() { n.herder.Pipelines().Leader.Lead(ctx, memory, s, n.log.With("component", "coordinator")) })
 	}

@@ -55,7 +55,7 @@ func TestFeedsFollowEdits(t *testing.T) {
 		{"pipeline: p", "pipeline: p, retention: 48h", "0 0 0"},
 		{"row.id > 1", "row.id > 2", "0 0 5"},
 		{`"card"`, `"phone"`, "0 5 0"},
-		{"on_error: park", "on_error: park, when: 'row.id > 3'", "0 0 0"},
+		{"on_error: suspend-row", "on_error: suspend-row, when: 'row.id > 3'", "0 0 0"},
 		{"db/a", "db/c", "5 0 0"},
 	} {
 		c, old := &memoryCluster{t: t}, fixture.Healing(t, fixture.ReplayFile)

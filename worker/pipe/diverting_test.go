@@ -255,7 +255,7 @@ func TestFailureRepeatsNoFinishedCall(t *testing.T) {
 	}
 }
 
-// With on_error: park, a bad row of a queued table holds only its key, also inside a message of several rows.
+// With on_error: suspend-row, a bad row of a queued table holds only its key, also inside a message of several rows.
 func TestSlowQueueParksBadRow(t *testing.T) {
 	t.Parallel()
 	const bad = 5

@@ -106,7 +106,7 @@ func TestPacerFallsBackToLoginOfNode(t *testing.T) {
 			d := runner.Deps{
 				Kafka: source, NodeKafka: node, Connector: "source", OffsetsTopic: "offsets", Offsets: &kafka.OffsetReader{},
 				Gate: &runner.Gate{}, Progress: runner.NewProgress(), Logger: testkit.Logger(t),
-				Settings: runner.Settings{Stream: "stream", Readers: []string{c.route}, Lead: pacing.Limits{Bytes: lead}},
+				Settings: runner.Settings{Stream: "stream", Readers: []string{c.route + "=0"}, Lead: pacing.Limits{Bytes: lead}},
 			}
 			p, err := newLoadPacer(t.Context(), d, openAdmin(t, source))
 			if err != nil {
@@ -122,7 +122,7 @@ func TestPacerFallsBackToLoginOfNode(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			route, _ := pacing.ParseRoute("stream", c.route) // newLoadPacer has parsed it
+			route, _ := pacing.ParseRoute("stream", c.route+"=0") // newLoadPacer has parsed it
 			var passes []func()
 			for _, hop := range route.Hops {
 				passes = append(passes, write(t, hop))

@@ -57,25 +57,11 @@ func SQLSourceKeys(r connectors.SourceRequest) map[string]string {
 		"database.hostname": r.Host, "database.port": r.PortOrDefault(),
 		"database.user": r.User, "database.password": r.Password, "column.include.list": r.Columns,
 	})
-	completes := r.Complete
-	for key, value := range formerKeys {
-		if r.Stored[key] == value {
-			c[key], completes = value, false
-		}
-	}
-	if completes {
+	c["alter.reload.columns"] = r.ReloadColumns
+	if r.Complete {
 		c[connectors.CompleteChangesKey] = "true"
 	}
-	if c["alter.mode"] == "" {
-		c["alter.reload.columns"] = r.ReloadColumns
-	}
 	return c
-}
-
-// formerKeys are the keys with which earlier releases served steps and most targets by reloads. A
-// source that has them keeps them until its pipeline replaces it.
-var formerKeys = map[string]string{
-	"keyless.mode": "reload", "cascade.mode": "reload", "alter.mode": "reload", "toast.mode": "read",
 }
 
 // SQLSourceRecordKeys is Endpoint.RecordKeys for these sources.

@@ -108,7 +108,7 @@ func TestEditsKeepEvents(t *testing.T) {
 			r.requireEqual("copy", source, r.tg)
 
 			r.underWrites(func() { // this step needs a connector of its own
-				r.edit("name: bus", `name: bus, steps: [{mapping: 'row.without("total")', on_error: park}]`)
+				r.edit("name: bus", `name: bus, steps: [{mapping: 'row.without("total")', on_error: suspend-row}]`)
 			})
 			r.requireEachEventOnce()
 			if status := string(r.status()); strings.Contains(status, "The target lacks") {

@@ -69,7 +69,7 @@ def handler(event, context):
 `,
 	},
 	"go": {
-		language: "go", file: "main.go", use: "targets: [{function: price, on_error: park}]\n", logs: namedRow,
+		language: "go", file: "main.go", use: "targets: [{function: price, on_error: suspend-row}]\n", logs: namedRow,
 		shows: []string{"row id=7 of", `"quantity":0`, "no quantity"},
 		code: `package main
 
@@ -163,7 +163,7 @@ func TestFromFailureToFix(t *testing.T) {
 				t.Errorf("after the fix, the output is\n%s", fixed)
 			}
 			output(t, inFolder(deploy...))
-			if strings.Contains(p.use, "park") {
+			if strings.Contains(p.use, "suspend-row") {
 				output(t, r.pipeline("suspended", "retry", "shop"))
 			}
 			r.wait("shop")

@@ -39,9 +39,9 @@ func TestFailingSteps(t *testing.T) {
 	apply := func(bad string) {
 		step := `mapping: 'row.age != "` + bad + `" ? keep : fail("bad age")'`
 		n.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: "%s"}], verify: {every: "off"},
-			steps: [{mapping: 'row.change("pin", "*")', tables: [people]}, {%s, tables: [people], on_error: park},
+			steps: [{mapping: 'row.change("pin", "*")', tables: [people]}, {%s, tables: [people], on_error: suspend-row},
 				{%[2]s, tables: [pets]}],
-			targets: [{name: copy, url: "%s", steps: [{%[2]s, tables: [toys], on_error: park}]},
+			targets: [{name: copy, url: "%s", steps: [{%[2]s, tables: [toys], on_error: suspend-row}]},
 				{name: log, url: "kafka:///${table}", origins: [log]}, {name: ship, function: ship-order}]}`,
 			source.url(), step, tg.url))
 	}
@@ -119,7 +119,7 @@ func TestParkedRowsOfFunctionTarget(t *testing.T) {
 	check(t, os.WriteFile(refusal, nil, 0o600))
 	shipped, shipURL := httpInbox(t)
 	n.deploy("ship-order", "go", shipURL+" "+refusal)
-	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: "%s"}], targets: [{function: ship-order, on_error: park}]}`,
+	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: "%s"}], targets: [{function: ship-order, on_error: suspend-row}]}`,
 		source.url()))
 	n.wait("p")
 	execute(t, source.db, `INSERT INTO orders VALUES (1, 'bad'); UPDATE orders SET status = 'good';

@@ -14,7 +14,7 @@ const shopFile = `
 pipeline: shop
 sources: [{url: "%s"}]
 steps:
-  - {function: clean-customer, tables: [customers], on_error: park}
+  - {function: clean-customer, tables: [customers], on_error: suspend-row}
 targets:
   - name: warehouse
     url: %s

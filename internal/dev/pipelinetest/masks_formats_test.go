@@ -23,7 +23,7 @@ func TestStricterMaskCoversMembersOfDocuments(t *testing.T) {
 		}))
 	}
 	check(t, d.db.CreateCollection(t.Context(), "users"))
-	r.addPlain("hook", "on_error: wait")
+	r.addPlain("hook", "on_error: suspend-table")
 	r.text = fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], steps: [], targets: [%s]}`,
 		mongoURL(t, server, d.db), r.targets[0])
 	r.edit()

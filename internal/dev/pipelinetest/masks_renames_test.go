@@ -42,7 +42,7 @@ func TestStricterMaskCoversFormerNames(t *testing.T) {
 		"CREATE TABLE swapped (id int PRIMARY KEY, email text, other text, note text)",
 		"CREATE TABLE former (id int PRIMARY KEY, mail text, note text)",
 		"CREATE TABLE unmasked (id int PRIMARY KEY, mail text, note text)")
-	r.addPlain("hook", "on_error: wait")
+	r.addPlain("hook", "on_error: suspend-table")
 	r.applyWith("steps: []")
 	r.pauseConnectors("p.hook.")
 	r.write("INSERT INTO renamed VALUES (1, 'secret1', 'note1')", "ALTER TABLE renamed RENAME COLUMN mail TO email",
@@ -73,7 +73,7 @@ func TestStricterMaskCoversReusedNames(t *testing.T) {
 			r := newReplayRun(t, kind)
 			r.write("CREATE TABLE reused (id int PRIMARY KEY, note text, mail text)",
 				"CREATE TABLE added (id int PRIMARY KEY, note text, mail text)")
-			r.addPlain("hook", "on_error: wait")
+			r.addPlain("hook", "on_error: suspend-table")
 			r.applyWith("steps: []")
 			r.pauseConnectors("p.hook.")
 			add := "ALTER TABLE added ADD email text"

@@ -74,7 +74,7 @@ func TestPlannedCallsAreTheRealOnes(t *testing.T) {
 	for _, c := range [][3]string{
 		{"new pipeline", "{function: shared}", copyTo("a", "")},
 		{"own step", "", copyTo("b", "steps: [{function: own}]")},
-		{"own connector", "", copyTo("c", "tables: [users], steps: [{function: apart, on_error: park}]")},
+		{"own connector", "", copyTo("c", "tables: [users], steps: [{function: apart, on_error: suspend-row}]")},
 		{"function targets", "", `{name: l, function: loads, origins: [log, load]},
 			{name: r, function: reloads, origins: [log, reload]},`},
 		{"later mapping", `{function: shared}, {mapping: 'row.without("v")', tables: [users]}`, ""},

@@ -38,7 +38,7 @@ steps:
   - {mapping: 'row.change("s", "*")', tables: [keyless, vacant]}
   - {mapping: 'row.id > 1500 ? row.with({"z": row.id}) : row', tables: [late]}
   - {mapping: 'row.with({"o": origin})', tables: [stamped]}
-  - {mapping: 'row.with({"q": 10 / row.n})', tables: [parks], on_error: park}
+  - {mapping: 'row.with({"q": 10 / row.n})', tables: [parks], on_error: suspend-row}
   - {mapping: 'row.with({"q": 10 / row.n})', tables: [waits]}
 targets:
   - url: %q

@@ -30,7 +30,7 @@ func TestProtectedKeys(t *testing.T) {
 	r := newMaskRun(t, "postgres")
 	r.write("CREATE TABLE acc (org text, who text, card text, n int, PRIMARY KEY (org, who))")
 	r.deployPythonText("f", keyMasker, "none")
-	r.apply(r.file("protect: [acc.who, acc.card], steps: [{function: f, tables: [acc], on_error: park}]", "", ""))
+	r.apply(r.file("protect: [acc.who, acc.card], steps: [{function: f, tables: [acc], on_error: suspend-row}]", "", ""))
 	r.wait("p")
 	r.write(`INSERT INTO acc VALUES ('o', 'secret-a', 'secret-''"\ ü', 13), ('o', 'secret-b', 'secret-北😀', 13),
 		('o', 'secret-O''B, "Jr"', 'secret-<&>', 13), ('o', 'xy', NULL, 13)`)

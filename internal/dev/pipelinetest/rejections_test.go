@@ -19,22 +19,22 @@ var rejectionScenarios = []struct {
 	// skips is true if the insert of row 2 never arrives. kills allows repeats, unless the target is exact.
 	skips, kills bool
 }{
-	{name: "the cause ends", onError: "wait", run: func(r *rejectionRun) { r.setRejecting(false) }},
-	{name: "skip", onError: "wait", skips: true, run: (*rejectionRun).skip},
-	{name: "kill, then park", onError: "wait", kills: true, run: func(r *rejectionRun) {
+	{name: "the cause ends", onError: "suspend-table", run: func(r *rejectionRun) { r.setRejecting(false) }},
+	{name: "skip", onError: "suspend-table", skips: true, run: (*rejectionRun).skip},
+	{name: "kill, then park", onError: "suspend-table", kills: true, run: func(r *rejectionRun) {
 		r.killWorker()
 		if !r.parksInStep {
-			r.configure("park", r.condition)
+			r.configure("suspend-row", r.condition)
 			r.awaitChange("orders INSERT 3")
 		}
 		r.retry()
 	}},
-	{name: "retry of a key", onError: "park", run: (*rejectionRun).retry},
-	{name: "skip of a key", onError: "park", skips: true, run: (*rejectionRun).skip},
-	{name: "kill, then wait", onError: "park", kills: true, run: func(r *rejectionRun) {
+	{name: "retry of a key", onError: "suspend-row", run: (*rejectionRun).retry},
+	{name: "skip of a key", onError: "suspend-row", skips: true, run: (*rejectionRun).skip},
+	{name: "kill, then wait", onError: "suspend-row", kills: true, run: func(r *rejectionRun) {
 		r.killWorker()
 		if !r.parksInStep {
-			r.configure("wait", r.condition)
+			r.configure("suspend-table", r.condition)
 		}
 		r.retry()
 	}},
@@ -117,7 +117,7 @@ func (r *rejectionRun) begin(onError string) {
 	execute(r.t, r.source.db, fmt.Sprintf("UPDATE orders SET status = 'good', note = '' WHERE id = %d+2", r.base))
 	execute(r.t, r.source.db, fmt.Sprintf("INSERT INTO other VALUES (%d+4, 'good', 'd')", r.base))
 	r.awaitChange("other INSERT 4")
-	if onError == "park" {
+	if onError == "suspend-row" {
 		r.awaitChange("orders INSERT 3")
 	}
 	r.requireWaiting()
@@ -204,7 +204,7 @@ func TestManyRejectedRows(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	const rows = 3000
-	for _, onError := range []string{"wait", "park"} {
+	for _, onError := range []string{"suspend-table", "suspend-row"} {
 		t.Run(onError, func(t *testing.T) {
 			t.Parallel()
 			r := &rejectionRun{node: startNode(t), source: sourceServer(t, "postgres")(t)}
@@ -218,7 +218,7 @@ func TestManyRejectedRows(t *testing.T) {
 				SELECT i, CASE i %% 50 WHEN 7 THEN 'bad' ELSE 'good' END, '' FROM generate_series(1, %d) i;
 				UPDATE orders SET status = 'good'; INSERT INTO other SELECT * FROM orders ORDER BY id`, rows))
 			r.awaitChange(fmt.Sprint("other INSERT ", rows))
-			r.awaitStatus("p", "row id=7 of", map[string]string{"park": "suspended rows of the table: 60"}[onError])
+			r.awaitStatus("p", "row id=7 of", map[string]string{"suspend-row": "suspended rows of the table: 60"}[onError])
 			r.reject(false)
 			_ = r.pipeline("suspended", "retry", "p").Run() // a table may have caught up already
 			r.wait("p")

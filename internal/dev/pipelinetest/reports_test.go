@@ -40,7 +40,7 @@ func startReports(t *testing.T, targets string) (r *recipeRun, checks *database,
 
 func TestReportsOfSeveralTargets(t *testing.T) {
 	r, checks, _ := startReports(t,
-		"{name: a, function: check}, {name: b, function: check}, {name: c, function: check, on_error: park}")
+		"{name: a, function: check}, {name: b, function: check}, {name: c, function: check, on_error: suspend-row}")
 	r.write("INSERT INTO orders VALUES (1)")
 	r.wait("p")
 	requireTexts(t, "the reports", checks.texts(t, "SELECT left(report_id, 2) FROM p_reports ORDER BY 1"),

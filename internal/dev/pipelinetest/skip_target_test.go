@@ -19,7 +19,7 @@ func TestSkipForOneTarget(t *testing.T) {
 	file := func(shared, keys string) string {
 		return fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], steps: [%s], targets: [
 			{name: one, url: "kafka:///one", when: %q},
-			{name: two, url: "kafka:///two", when: %[3]q, on_error: park, %s}]}`,
+			{name: two, url: "kafka:///two", when: %[3]q, on_error: suspend-row, %s}]}`,
 			source.url(), shared, failingCondition, keys)
 	}
 	says := func(want string, args ...string) {

@@ -263,7 +263,7 @@ func TestEventsSpreadOverTasks(t *testing.T) {
 			if name == "nats" { // the stream has the subjects of another pipeline
 				queue.keys = strings.TrimSuffix(queue.keys, `"`) + `/p.${table}"`
 			}
-			main := fmt.Sprintf("{name: main, on_error: park, %s}", queue.keys)
+			main := fmt.Sprintf("{name: main, on_error: suspend-row, %s}", queue.keys)
 			r.applyTargets(main)
 			r.awaitSpread()
 			queue.insert()

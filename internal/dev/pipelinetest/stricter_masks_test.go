@@ -115,10 +115,10 @@ func TestStricterMaskCoversWaitingChanges(t *testing.T) {
 	r, dir := newReplayRun(t, "mariadb"), t.TempDir()
 	r.write("CREATE TABLE people (id int PRIMARY KEY, note text, email varchar(20) NOT NULL, " +
 		"card varchar(20) NOT NULL, pin int NOT NULL, n int)")
-	r.addPlain("waits", "on_error: wait")
-	r.addPlain("parks", "on_error: park")
-	r.addFunction("f-parks", ", on_error: park", "")
-	r.targets[2] = "{name: f-parks, function: f-parks, on_error: park}"
+	r.addPlain("waits", "on_error: suspend-table")
+	r.addPlain("parks", "on_error: suspend-row")
+	r.addFunction("f-parks", ", on_error: suspend-row", "")
+	r.targets[2] = "{name: f-parks, function: f-parks, on_error: suspend-row}"
 	copies := map[string]*database{}
 	for _, shape := range []string{"mirror", "history", "soft-delete"} {
 		copies[shape] = postgresDatabase(t, "")
@@ -209,7 +209,7 @@ func TestProtectCoversANewFunction(t *testing.T) {
 	r := newReplayRun(t, "mariadb")
 	r.deployOpaque("hide")
 	r.write("CREATE TABLE gone (id int PRIMARY KEY, v text)")
-	r.addPlain("hook", "on_error: park")
+	r.addPlain("hook", "on_error: suspend-row")
 	r.applyWith("tables: [orders, others, gone], steps: []")
 	since := time.Now().Format(time.RFC3339Nano)
 	r.edit("steps: []", "steps: [{function: hide, tables: [others]}]")

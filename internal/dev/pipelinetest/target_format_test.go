@@ -104,7 +104,7 @@ func TestFormatOfFunctionTargets(t *testing.T) {
 		{name: changes, function: changes, format: debezium-payload},
 		{name: dts, function: dts, format: debezium-payload},
 		{name: kafka, function: kafka, format: debezium-payload},
-		{name: parks, function: kafka, format: debezium-payload, on_error: park}]}`, r.source.url()))
+		{name: parks, function: kafka, format: debezium-payload, on_error: suspend-row}]}`, r.source.url()))
 	r.wait("p")
 	r.write("INSERT INTO orders VALUES (1, '2024-02-29'), (2, '2024-02-29')", "UPDATE orders SET day = day")
 	r.wait("p")

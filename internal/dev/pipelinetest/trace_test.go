@@ -104,7 +104,7 @@ func TestTraceUnsentMail(t *testing.T) {
 	execute(t, source.db, "CREATE TABLE orders (id int PRIMARY KEY, status text, email text)")
 	execute(t, source.db, "INSERT INTO orders VALUES (1, 'paid', 'a@private')")
 	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], steps: [{mapping: "row.change('email', '***')"}],
-		targets: [{name: mail, when: "row.status != 'new'", on_error: park, %s}, {name: hook, %s},
+		targets: [{name: mail, when: "row.status != 'new'", on_error: suspend-row, %s}, {name: hook, %s},
 			{name: chat, url: "slack+%s/hook?%s"}]}`, source.url(), mail.keys, hook.keys, chat.URL, noticeTemplate))
 	n.wait("p")
 	execute(t, source.db, "INSERT INTO orders VALUES (2, 'new', 'b@private'), (3, 'paid', 'c@private')")
@@ -158,7 +158,7 @@ func TestBusyReceivers(t *testing.T) {
 	execute(t, source.db, "CREATE TABLE orders (id int PRIMARY KEY)")
 	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], targets: [{name: hook, url: %[2]q},
 		{name: chat, url: "slack+%[2]s/hook"}, {name: ship, function: ship},
-		{name: parks, function: ship, on_error: park}]}`, source.url(), service.URL))
+		{name: parks, function: ship, on_error: suspend-row}]}`, source.url(), service.URL))
 	n.wait("p")
 	isBusy.Store(true)
 	execute(t, source.db, "INSERT INTO orders VALUES (1), (2), (3)")
@@ -279,8 +279,8 @@ func TestTraceThroughSteps(t *testing.T) {
 		execute(t, source.db, "CREATE TABLE people (name varchar(20) PRIMARY KEY, age text)")
 	}
 	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{name: eu, url: %q}, {name: us, url: %q}],
-		steps: [{tables: [people], mapping: "int(row.age) > 17", on_error: park}],
-		targets: [{name: hook, %s, steps: [{function: pay, tables: [orders], on_error: park}]}]}`,
+		steps: [{tables: [people], mapping: "int(row.age) > 17", on_error: suspend-row}],
+		targets: [{name: hook, %s, steps: [{function: pay, tables: [orders], on_error: suspend-row}]}]}`,
 		eu.url(), us.url(), rejectingEndpoint(0, "")(n).keys))
 	n.wait("p")
 	execute(t, eu.db, "INSERT INTO orders VALUES (2, 'a'), (3, 'b'), (4, 'c'); UPDATE orders SET status = 'd'")

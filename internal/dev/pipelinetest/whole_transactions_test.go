@@ -84,7 +84,7 @@ func TestTransactionsBehindFailingStep(t *testing.T) {
 	eachRecipeEngine(t, func(t *testing.T, base *recipeRun) {
 		service, url := httpInbox(t)
 		base.deployPythonText("fickle", fickleStep, url)
-		steps, keys := "{function: fickle, tables: [orders], on_slow: queue, on_error: park}", ""
+		steps, keys := "{function: fickle, tables: [orders], on_slow: queue, on_error: suspend-row}", ""
 		if base.source.isPostgres() {
 			steps, keys = "", "steps: ["+steps+"]"
 		}
@@ -117,7 +117,7 @@ func TestTransactionsBehindFailingStep(t *testing.T) {
 
 func TestTransactionsThatWait(t *testing.T) {
 	eachRecipeEngine(t, func(t *testing.T, base *recipeRun) {
-		r := startWholeRun(base, "", "on_error: park")
+		r := startWholeRun(base, "", "on_error: suspend-row")
 		file := filepath.Join(t.TempDir(), "single.yaml")
 		check(t, os.WriteFile(file, []byte(strings.Replace(r.text, "per: transaction, ", "", 1)), 0o600))
 		out, err := r.command("apply", "-f", file).CombinedOutput()
@@ -127,7 +127,7 @@ func TestTransactionsThatWait(t *testing.T) {
 
 		r.write(orderTransaction(1, 13), "UPDATE orders SET total = 30", orderTransaction(2, 30))
 		r.expect("2:3")
-		r.edit("on_error: park", "on_error: park, when: op != 'delete'") // the restart repeats no call
+		r.edit("on_error: suspend-row", "on_error: suspend-row, when: op != 'delete'") // the restart repeats no call
 		r.write(orderTransaction(3, 30))
 		r.expect("3:3")
 		r.awaitStatus(r.name, "fails on transaction", "unlucky total")
@@ -149,7 +149,7 @@ func TestTransactionsThatWait(t *testing.T) {
 		r.start()
 		r.awaitStatus(r.name, "too large", "function.transaction.changes.max: 30001")
 		r.seen = len(slices.DeleteFunc(r.calls.all(), func(call string) bool { return call >= "4" }))
-		r.edit("on_error: park", "config: {function.transaction.changes.max: 30001}")
+		r.edit("on_error: suspend-row", "config: {function.transaction.changes.max: 30001}")
 		r.wait(r.name)
 		r.expect("4:30001", "5:3")
 	})

@@ -10,15 +10,26 @@ import (
 )
 
 const (
-	EnumNames, enumNumbers = "names", "numbers"
+	EnumNames, EnumNumbers = "names", "numbers"
 	// KeyEnumNames is the key of a sink that stores whole messages for people to read.
 	KeyEnumNames = "enum.names"
-	EnumsFix     = "Set enums: names to see the names, or enums: numbers to keep the numbers."
 )
 
 // NumbersEnums reports whether the source writes ENUM and SET values as numbers.
 func (s Source) NumbersEnums() bool {
 	return s.Endpoint.Source.NumbersEnums && s.Config["value.converter.canal.enum.mode"] != "name"
+}
+
+// ChooseEnums returns the value of the key enums that a change stores. The default is names. It is
+// left out if no source writes numbers, because it then has no effect.
+func ChooseEnums(spec api.PipelineSpec) string {
+	if spec.Enums != "" {
+		return spec.Enums
+	}
+	if d, err := Define(spec); err == nil && slices.ContainsFunc(d.Sources, Source.NumbersEnums) {
+		return EnumNames
+	}
+	return ""
 }
 
 // WithEnumKeys returns a spec whose steps have the config key for its choice of enums. So a change of
@@ -60,22 +71,4 @@ func isMessageMapping(step api.PipelineStep) bool {
 	}
 	m, err := mapping.Compile(step.Mapping, SampleCostMax)
 	return err == nil && !m.OnRows()
-}
-
-// EnumNumberReaders names the steps and targets that see numbers, although no user has chosen that.
-func (d *Definition) EnumNumberReaders() (readers []string) {
-	if d.Spec.Enums != "" || !slices.ContainsFunc(d.Sources, Source.NumbersEnums) {
-		return nil
-	}
-	for _, step := range EveryStep(d.Spec) {
-		if isMessageMapping(step.PipelineStep) {
-			readers = append(readers, step.Label)
-		}
-	}
-	for _, t := range d.Targets {
-		if t.HasKey(KeyEnumNames) {
-			readers = append(readers, t.Name)
-		}
-	}
-	return readers
 }

@@ -15,8 +15,8 @@ func fileWith(steps, targets string) string {
 func TestInvalidOrderAndSlowPolicy(t *testing.T) {
 	t.Parallel()
 	for _, c := range [][3]string{
-		{`{function: f, order_by: [a], on_error: park}`, "", "would overtake"},
-		{"", `{function: f, order_by: [a], on_error: park}`, "would overtake"},
+		{`{function: f, order_by: [a], on_error: suspend-row}`, "", "would overtake"},
+		{"", `{function: f, order_by: [a], on_error: suspend-row}`, "would overtake"},
 		{`{function: f, order_by: []}`, "", "1 to 16 entries"},
 		{`{function: f, order_by: ["a,b"]}`, "", "one column in each entry"},
 		{`{function: f, on_slow: que}`, "", "queue"},

@@ -15,8 +15,7 @@ import (
 // Remark is a finding about a URL.
 type Remark struct {
 	connectors.Finding
-	// Insecure makes it an error for a new pipeline. Earlier releases accepted the URL, so it
-	// cannot always be one.
+	// Insecure makes it an error: the parameter may ask for more security than Millrace applies.
 	Insecure bool
 	// Guess shows it only if the connector's check fails.
 	Guess bool

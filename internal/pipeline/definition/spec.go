@@ -92,7 +92,7 @@ func Define(spec api.PipelineSpec) (*Definition, error) {
 		checkText("shard_column", spec.ShardColumn), checkVerify(spec.Verify), checkApproved(spec),
 		checkConfirmCalls(spec.ConfirmCalls),
 		checkRetention(spec.Retention), checkCount("protect", len(spec.Protect), 0, routesMax),
-		each("protect", spec.Protect, checkProtected), CheckChoice("enums", spec.Enums, EnumNames, enumNumbers),
+		each("protect", spec.Protect, checkProtected), CheckChoice("enums", spec.Enums, EnumNames, EnumNumbers),
 	); err != nil {
 		return nil, err
 	}

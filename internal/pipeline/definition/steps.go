@@ -93,6 +93,9 @@ var StageNames = Settings{
 // stageKeys returns the keys of a step as a transform inside a source or sink. It returns nil if the
 // step needs a connector of its own.
 func (s Step) stageKeys() Settings {
+	if s.OwnConnector {
+		return nil
+	}
 	keys := Settings{"type": "function"}
 	for key, value := range s.Keys {
 		switch name, known := StageNames[key]; {

@@ -2,7 +2,6 @@ package expansion
 
 import (
 	"encoding/json"
-	"maps"
 	"slices"
 	"strings"
 
@@ -16,24 +15,20 @@ import (
 // Workers check and store the contracts of steps. This file gives them the parts of the definition that
 // they cannot see, and stores the changes that users accept.
 
-// WithContracts returns members that have their contracts.Policy, and whether any has lacked one that
-// matters before the next edit. A source needs the secret of parked changes to hold a table.
-func WithContracts(d *definition.Definition, members []stored.Member, secret string) (_ []stored.Member, changed bool) {
-	members = slices.Clone(members)
-	for i, m := range members {
-		policy := policyOf(d, m)
+// addContracts gives the members their contracts.Policy. A source also needs the secret of parked
+// changes, to hold a table.
+func (x *expansion) addContracts() {
+	for _, m := range x.members {
+		policy := policyOf(&x.Definition, m)
 		if m.Config[config.StreamContracts] != "" || policy == nil {
 			continue
 		}
 		text, _ := json.Marshal(policy) // it has only text and flags
-		c := maps.Clone(m.Config)
-		c[config.StreamContracts] = string(text)
-		if m.Role == api.RoleSource && c[config.ParkSecret] == "" {
-			c[config.ParkSecret] = secret
+		m.Config[config.StreamContracts] = string(text)
+		if m.Role == api.RoleSource && m.Config[config.ParkSecret] == "" {
+			m.Config[config.ParkSecret] = x.Secret
 		}
-		members[i].Config, changed = c, changed || len(policy.Later)+len(policy.Covers) > 0
 	}
-	return members, changed
 }
 
 // policyOf returns nil if the member needs none.

@@ -21,10 +21,6 @@ type Blueprint struct {
 	definition.Definition
 	// Stored is the pipeline whose sources continue, or nil.
 	Stored *stored.Pipeline
-	// Heals is Pipeline.Heals.
-	Heals bool
-	// Padding chooses whether a target trims char(n).
-	Padding PaddingRule
 }
 
 // NewBlueprint returns the blueprint of a definition whose sources do not continue a stored pipeline.
@@ -50,12 +46,11 @@ func (d *Blueprint) Expand(l *Layout) []stored.Member {
 	}
 	x.addTransactionKeys()
 	x.addReportKeys()
-	placeOnUpgradedWorkers(x.members)
-	placeFormats(x.members, d.sharedDatabase())
-	members, _ := WithOldRows(&d.Definition, x.members)
-	members, _ = WithStepColumns(&d.Definition, members)
-	members, _ = WithContracts(&d.Definition, members, l.Secret)
-	return members
+	x.addEnvelopeDatabase()
+	x.addOldRows()
+	x.addStepColumns()
+	x.addContracts()
+	return x.members
 }
 
 // add adds a member, and returns the name of its topic.
@@ -67,11 +62,10 @@ func (x *expansion) add(role, part, label string, c definition.Settings) (topic 
 	name := x.Spec.Name + "." + label + "." + id
 	c[config.Name] = name
 	if role == api.RoleTarget {
-		x.keepTypesInSink(c)
+		keepTypesInSink(c)
 	} else {
 		keepTypes(c)
 	}
-	x.keepStoredURL(part, c)
 	x.inheritSpelling(part, c)
 	x.members = append(x.members, stored.Member{Name: name, Role: role, Part: part, Config: c})
 	return x.TopicPrefix + name
@@ -87,13 +81,11 @@ func (x *expansion) addSource(s definition.Source) (topic string) {
 	}
 	if len(x.Spec.Protect) > 0 {
 		c[config.StreamProtect] = encodeProtections(x.Spec.Protect)
-		// A worker of an earlier release would ignore it.
-		c[config.PlacementLabels] = definition.JoinList(c[config.PlacementLabels], config.MasksLabel+"=true")
 	}
 	if len(steps) > 0 || len(x.Spec.Protect) > 0 || x.Parks { // changes can still wait for a step that was removed
 		c[config.ParkSecret] = x.Secret
 	}
-	inside := min(definition.InsideSource(steps), x.InsideMax)
+	inside := definition.InsideSource(steps)
 	c[definition.TransformsKey] = definition.JoinList(c[definition.TransformsKey], definition.Embed(c, steps[:inside]))
 	if c[definition.TransformsKey] == "" {
 		delete(c, definition.TransformsKey)
@@ -103,8 +95,7 @@ func (x *expansion) addSource(s definition.Source) (topic string) {
 
 // addSteps adds a connector for each step, and returns the last topic.
 func (x *expansion) addSteps(part, prefix string, steps []definition.Step, topic string) string {
-	// With a lower limit, a mask inside the source could take the place of a removed connector.
-	keepsNames := len(x.stepNames[part]) == len(steps) && x.InsideMax == definition.StepsMax
+	keepsNames := len(x.stepNames[part]) == len(steps)
 	for i, step := range steps {
 		c, name := maps.Clone(step.Keys), step.Alias
 		if keepsNames && x.stepNames[part][i] != name {
@@ -125,9 +116,6 @@ func (x *expansion) addSteps(part, prefix string, steps []definition.Step, topic
 func (x *expansion) addTarget(t definition.Target, streams []string) {
 	steps := t.AllSteps(definition.AnySource)
 	outside := len(steps) - t.InsideSink(steps)
-	if t.Function == "" {
-		outside = max(outside, x.Events[t.Name].OutsideMin)
-	}
 	streams = slices.Clone(streams)
 	for i, s := range x.Sources {
 		prefix := x.LabelOf(t.Name)
@@ -147,7 +135,7 @@ func (x *expansion) addTarget(t definition.Target, streams []string) {
 	if t.Loads() && (x.Late[t.Name] || t.Endpoint.Target.Events) {
 		c[config.StreamLate] = "true"
 	}
-	if c[connectors.StreamParallelKey] == "" && !x.Narrow[t.Name] && CanSpread(t.Endpoint.Class) {
+	if c[connectors.StreamParallelKey] == "" && CanSpread(t.Endpoint.Class) {
 		c[connectors.StreamParallelKey] = "true"
 	}
 	if destination := x.Events[t.Name].Destination; destination != "" {
@@ -177,24 +165,6 @@ func objectName(d *definition.Definition, s definition.Source, topicPrefix strin
 	return fmt.Sprintf("millrace_%.32s_%x", strings.ToLower(strings.ReplaceAll(d.Spec.Name, "-", "_")), sum[:4])
 }
 
-// placeOnUpgradedWorkers keeps a pipeline with complete deliveries away from earlier releases, which
-// would apply the deletes that a sink must skip (I10). The plan sees only the live nodes, and an
-// older worker can return later. Members that need the names of enums stay away from them too.
-func placeOnUpgradedWorkers(members []stored.Member) {
-	hasDeliveries := slices.ContainsFunc(members, func(m stored.Member) bool {
-		return m.Config[config.TableComplete] != ""
-	})
-	for _, m := range members {
-		if hasDeliveries {
-			m.Config[config.PlacementLabels] = definition.JoinList(m.Config[config.PlacementLabels],
-				config.DeliveriesLabel+"=true")
-		}
-		if NeedsEnumNames(m) {
-			m.Config[config.PlacementLabels] = definition.JoinList(m.Config[config.PlacementLabels], config.EnumsLabel+"=true")
-		}
-	}
-}
-
 // addTransactionKeys tells the members before a target of transactions which tables must stay together.
 func (x *expansion) addTransactionKeys() {
 	for _, t := range x.Targets {
@@ -208,30 +178,6 @@ func (x *expansion) addTransactionKeys() {
 				m.Config[config.StreamWholeTables] = strings.TrimPrefix(tables, "|")
 			} else if m.Part == t.Name && definition.SuspendsRow(t.OnError) {
 				m.Config[config.ParkRows] = "true"
-			}
-		}
-	}
-}
-
-// keepStoredURL gives a connector its stored URL until the user changes the URL. Earlier releases
-// spelled it differently, and a source's offset and a receiver's signature can depend on the spelling.
-func (d *Blueprint) keepStoredURL(part string, c definition.Settings) {
-	now := d.AddressOf(part)
-	if d.Stored == nil || now == nil || now.Endpoint.OtherParams != connectors.ParamsOwn {
-		return
-	}
-	before, err := definition.Define(d.Stored.Spec)
-	if err != nil {
-		return
-	}
-	place := func(a *definition.Location) [4]string { return [4]string{a.Scheme.Name, a.Host, a.Port, a.Written} }
-	if old := before.AddressOf(part); old == nil || place(old) != place(now) {
-		return
-	}
-	for _, m := range stored.MembersOf(d.Stored.Members, part) {
-		for _, key := range now.Endpoint.URLKeys {
-			if c[key] != "" && m.Config[key] != "" {
-				c[key] = m.Config[key]
 			}
 		}
 	}

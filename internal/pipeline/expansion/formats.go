@@ -46,42 +46,30 @@ func keepTypes(c definition.Settings) {
 }
 
 // keepTypesInSink is keepTypes for the steps inside a sink, which encode their results with the sink's
-// converters. A stored sink without the key gets it only with its first step: the copies behind
-// earlier steps may have other column types, and would reject the rows.
-func (d *Blueprint) keepTypesInSink(c definition.Settings) {
-	var old stored.Member
-	if d.Stored != nil {
-		old = d.Stored.Member(c[config.Name])
-	}
-	getsFirstStep := old.Config[definition.TransformsKey] == "" && c[definition.TransformsKey] != ""
+// converters.
+func keepTypesInSink(c definition.Settings) {
 	for _, converter := range []string{config.KeyConverter, config.ValueConverter} {
 		key := converter + "." + convert.ExactSchemas
 		switch convert.NameOf(c[converter]) {
 		case convert.Avro, convert.Protobuf, convert.JSONSchema:
-			if old.Config[converter] == "" || old.Config[key] != "" || getsFirstStep {
-				c[key] = cmp.Or(c[key], "true")
-			}
+			c[key] = cmp.Or(c[key], "true")
 		}
 	}
 }
 
+// SpellingKeys are the keys that choose how Canal JSON spells enums and times.
+var SpellingKeys = []string{"value.converter.canal.enum.mode", "value.converter.timestamp.zone"}
+
 // inheritSpelling gives a connector of a target of events the spelling of Canal JSON that all sources
-// have. Its steps would otherwise turn the names of enums into numbers. A stored connector without the
-// key stays as it is.
+// have. Its steps would otherwise turn the names of enums into numbers.
 func (d *Blueprint) inheritSpelling(part string, c definition.Settings) {
 	if !slices.Contains(d.TargetNames(), part) || !d.Target(part).Endpoint.Target.Events {
 		return
 	}
-	for _, key := range []string{"value.converter.canal.enum.mode", "value.converter.timestamp.zone"} {
-		first := d.Sources[0]
-		value := first.Config[key]
+	for _, key := range SpellingKeys {
+		value := d.Sources[0].Config[key]
 		if value == "" || slices.ContainsFunc(d.Sources, func(s definition.Source) bool { return s.Config[key] != value }) {
 			continue
-		}
-		if d.Stored != nil && d.Stored.End(first.Name).Config[key] == value {
-			if old := d.Stored.Member(c[config.Name]); old.Name != "" && old.Config[key] == "" {
-				continue
-			}
 		}
 		c[key] = cmp.Or(c[key], value)
 	}
@@ -99,18 +87,18 @@ func (d *Blueprint) sharedDatabase() (name string) {
 	return name
 }
 
-// placeFormats keeps the connectors that change a format off the workers of earlier releases, which
-// would send Canal JSON. It also gives them the database for their envelopes.
-func placeFormats(members []stored.Member, database string) {
-	for _, m := range members {
+// addEnvelopeDatabase gives the connectors that change a format the database for their envelopes.
+func (x *expansion) addEnvelopeDatabase() {
+	database := x.sharedDatabase()
+	if database == "" {
+		return
+	}
+	for _, m := range x.members {
 		prefix, _ := m.TargetFunctionPrefix()
 		ofSelection := m.Config[transform.SelectFormat] +
 			m.Config[definition.TransformsKey+"."+definition.AliasSelect+".format"]
 		if ofSelection != "" || m.Config[prefix+transform.Format] != "" {
-			m.Config[config.PlacementLabels] = definition.JoinList(m.Config[config.PlacementLabels], config.FormatsLabel+"=true")
-			if database != "" {
-				m.Config[config.StreamDatabase] = database
-			}
+			m.Config[config.StreamDatabase] = database
 		}
 	}
 }

@@ -32,8 +32,6 @@ type Layout struct {
 	stepNames map[string][]string
 	// Events has the history of the targets of events.
 	Events map[string]EventLayout
-	// InsideMax limits the steps inside a source, so that those of an earlier release stay where they are.
-	InsideMax int
 	// Secret encrypts the changes that wait for a step. parks is true if the sources have it.
 	Secret string
 	Parks  bool
@@ -42,8 +40,6 @@ type Layout struct {
 	Late     map[string]bool
 	// Continued has the sources that exist already.
 	Continued map[string]bool
-	// Narrow has the targets that keep an earlier release's number of connections and tasks.
-	Narrow map[string]bool
 }
 
 // EventLayout is the part of a layout for one target of events, whose sink outlasts all changes.
@@ -52,18 +48,15 @@ type EventLayout struct {
 	label string
 	// Destination is the value of config.StreamDestination.
 	Destination string
-	// OutsideMin is the number of leading steps that stay in their own connectors, where an earlier
-	// release has placed them. A later mapping runs in the sink, so it also applies to waiting changes.
-	OutsideMin int
 }
 
 // NewLayout returns the layout of a pipeline's first connectors. Its ID differs from the given one.
 func NewLayout(topicPrefix, formerID string) *Layout {
 	return &Layout{
-		TopicPrefix: topicPrefix, ID: NewID(formerID), ids: map[string]string{}, InsideMax: definition.StepsMax,
+		TopicPrefix: topicPrefix, ID: NewID(formerID), ids: map[string]string{},
 		Secret: cryptorand.Text(), Requests: map[string][]connectors.ReloadRequest{}, Late: map[string]bool{},
 		stepIDs: map[string]string{}, Events: map[string]EventLayout{}, Continued: map[string]bool{},
-		stepNames: map[string][]string{}, Narrow: map[string]bool{},
+		stepNames: map[string][]string{},
 	}
 }
 
@@ -96,7 +89,6 @@ func LayoutOf(p *stored.Pipeline, topicPrefix string) *Layout {
 			l.Requests[m.Part], l.Parks = requests, l.Parks || m.Config[config.ParkSecret] != ""
 		case api.RoleTarget:
 			l.ids[m.Part], l.Late[m.Part] = id, m.Config[config.StreamLate] != ""
-			l.Narrow[m.Part] = m.Config[connectors.StreamParallelKey] == ""
 			label := strings.TrimSuffix(strings.TrimPrefix(m.Name, p.Spec.Name+"."), "."+id)
 			l.Events[m.Part] = EventLayout{label: label, Destination: m.Config[config.StreamDestination]}
 		}
@@ -132,7 +124,6 @@ func (l *Layout) Inherit(part string, from *Layout, former string) {
 	l.stepNames[part] = from.stepNames[former]
 	l.Events[part], l.Late[part] = from.Events[former], from.Late[former]
 	l.Requests[part], l.Continued[part] = from.Requests[former], from.Continued[former]
-	l.Narrow[part] = from.Narrow[former]
 }
 
 // Request adds a request for a source, and gives it its ID. A source that exists may have served

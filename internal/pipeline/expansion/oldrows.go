@@ -1,7 +1,6 @@
 package expansion
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/millrace/millrace/connectors/transform"
@@ -10,19 +9,16 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
-// WithOldRows returns members whose steps have transform.old.rows, and whether any has lacked it.
-func WithOldRows(d *definition.Definition, members []stored.Member) (_ []stored.Member, changed bool) {
-	members = slices.Clone(members)
-	for _, step := range definition.EveryStep(d.Spec) {
-		tables := d.OldRowTables(step)
-		for i, m := range members {
-			if key := oldRowsKey(d, m, step); key != "" && tables != "" && m.Config[key] == "" {
-				members[i].Config = maps.Clone(m.Config)
-				members[i].Config[key], changed = tables, true
+// addOldRows sets transform.old.rows for each step whose old rows a later reader needs.
+func (x *expansion) addOldRows() {
+	for _, step := range definition.EveryStep(x.Spec) {
+		tables := x.OldRowTables(step)
+		for _, m := range x.members {
+			if key := oldRowsKey(&x.Definition, m, step); key != "" && tables != "" && m.Config[key] == "" {
+				m.Config[key] = tables
 			}
 		}
 	}
-	return members, changed
 }
 
 // oldRowsKey returns the name of transform.old.rows in a member, or "" if it does not run the step.

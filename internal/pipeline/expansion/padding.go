@@ -8,40 +8,12 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/pipeline/definition"
-	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
-// A copy has char(n) either with its padding or without it. A mix would give one row two keys. So a
-// target keeps its form, and only a load that replaces all rows may change it.
+// A copy has char(n) either with its padding or without it. A mix would give one row two keys, so only
+// a load that replaces all rows may change the form.
 
 const SetTrimChar = config.TrimChar + `: "true" in the target's config`
-
-// PaddingRule chooses the form of each target. The zero value trims only at the user's request.
-type PaddingRule struct {
-	// Former is the stored pipeline, also if all its connectors are replaced.
-	Former *stored.Pipeline
-	// AllNodesTrim is false while a node runs a release without config.TrimChar.
-	AllNodesTrim func() bool
-}
-
-// keyFor returns a target's default of config.TrimChar, or "".
-func (r PaddingRule) keyFor(t definition.Target) string {
-	if r.Former == nil {
-		return ""
-	}
-	if old := r.Former.End(t.Name); old.Config[config.ConnectorClass] == t.Endpoint.Class {
-		if old.TrimsChar() {
-			return old.Config[config.TrimChar]
-		}
-		if r.Former.IsForAnalytics(t.Name) || t.Shape != definition.ShapeMirror {
-			return ""
-		}
-	}
-	if t.For == connectors.PurposeAnalytics && r.AllNodesTrim() {
-		return "true"
-	}
-	return ""
-}
 
 // PaddingFinding describes the columns whose padding a target compares.
 func PaddingFinding(t definition.Target, columns []string, exists bool) connectors.Finding {

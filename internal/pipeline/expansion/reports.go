@@ -2,7 +2,6 @@ package expansion
 
 import (
 	"github.com/millrace/millrace/connectors/transform"
-	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 )
 
@@ -15,7 +14,6 @@ func (x *expansion) addReportKeys() {
 		if prefix, calls := m.TargetFunctionPrefix(); calls {
 			m.Config[prefix+transform.ReportsTopic] = definition.ReportsTopic(x.TopicPrefix, x.Spec.Name)
 			m.Config[prefix+transform.ReportsTarget] = m.Part
-			m.Config[config.PlacementLabels] = definition.JoinList(m.Config[config.PlacementLabels], config.ReportsLabel+"=true")
 		}
 	}
 }

@@ -16,24 +16,22 @@ import (
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/pipeline/definition"
-	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // SourceConfig returns the keys of a source. Steps and targets decide only keys that the source can
 // change while it continues.
 func (d *Blueprint) SourceConfig(s definition.Source, topicPrefix string) definition.Settings {
-	stored := d.storedKeys(s.Name)
 	tables, columns := sourceFilters(&d.Definition)
 	request := connectors.SourceRequest{
 		Address: &s.Address, Name: s.Name, ShardColumn: d.Spec.ShardColumn,
 		ObjectName: objectName(&d.Definition, s, topicPrefix),
 		Database:   definition.Quote(s.Path), Tables: tables, Columns: columns,
 		Exclude:       definition.AnyOf(excluded(&d.Definition, s)...),
-		ReloadColumns: reloadColumns(&d.Definition), Stored: stored,
+		ReloadColumns: reloadColumns(&d.Definition),
 		// The source goes on when its last reader of complete changes leaves, so that copies keep their
 		// keys.
-		Complete: stored[connectors.CompleteChangesKey] != "" || needsCompleteChanges(&d.Definition),
+		Complete: d.hasCompleteChanges(s.Name) || needsCompleteChanges(&d.Definition),
 	}
 	c := s.Endpoint.Source.Config(request)
 	addRecordKeys(c, s, request)
@@ -43,10 +41,10 @@ func (d *Blueprint) SourceConfig(s definition.Source, topicPrefix string) defini
 	if needsDesigns(&d.Definition, s) {
 		c[DesignsKey] = "true"
 	}
-	if d.Heals && s.AwaitsRepairs() {
+	if s.AwaitsRepairs() {
 		c[contract.GapModeKey] = contract.GapCompare
 	}
-	if groupsRows(&d.Definition, s) && (d.Heals || !request.Complete) { // an older pipeline keeps its keys
+	if groupsRows(&d.Definition, s) {
 		c["value.converter.canal.rows"] = "batch"
 	}
 	return definition.Merge(c, s.Config)
@@ -70,24 +68,16 @@ func groupsRows(d *definition.Definition, s definition.Source) bool {
 		!slices.ContainsFunc(d.Targets, needsRows)
 }
 
-// storedKeys returns the keys that the stored pipeline has set for a source, without those of the
-// user.
-func (d *Blueprint) storedKeys(name string) definition.Settings {
-	if d.Stored == nil {
-		return nil
+// hasCompleteChanges reports whether the stored pipeline, and not its user, has turned on the complete
+// changes of a source.
+func (d *Blueprint) hasCompleteChanges(name string) bool {
+	if d.Stored == nil || !d.Stored.End(name).CompletesChanges() {
+		return false
 	}
-	sources := d.Stored.With(api.RoleSource)
-	at := slices.IndexFunc(sources, func(m stored.Member) bool { return m.Part == name })
-	if at < 0 {
-		return nil
-	}
-	keys := maps.Clone(sources[at].Config)
-	if old, err := definition.Define(d.Stored.Spec); err == nil { // otherwise the user's keys stay too, which is safe
-		for _, s := range old.Sources {
-			maps.DeleteFunc(keys, func(key, _ string) bool { _, own := s.Config[key]; return own && s.Name == name })
-		}
-	}
-	return keys
+	old, err := definition.Define(d.Stored.Spec)
+	return err != nil || !slices.ContainsFunc(old.Sources, func(s definition.Source) bool {
+		return s.Name == name && s.Config[connectors.CompleteChangesKey] != ""
+	})
 }
 
 // needsCompleteChanges reports whether a step or target needs a record with a key for each changed

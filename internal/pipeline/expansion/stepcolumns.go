@@ -13,24 +13,19 @@ import (
 	"github.com/millrace/millrace/internal/format/tabular"
 	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/pipeline/definition"
-	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
-// WithStepColumns returns members whose sources of records know the columns that steps read, and
-// whether any has lacked them.
-func WithStepColumns(d *definition.Definition, members []stored.Member) (_ []stored.Member, changed bool) {
-	members = slices.Clone(members)
-	for i, m := range members {
+// addStepColumns tells the sources of records which columns the steps read.
+func (x *expansion) addStepColumns() {
+	for _, m := range x.members {
 		if m.Role != api.RoleSource || !m.AsSource().Records || m.Config[config.StepColumns] != "" {
 			continue
 		}
-		if uses := ColumnUses(d); len(uses) > 0 {
+		if uses := ColumnUses(&x.Definition); len(uses) > 0 {
 			text, _ := json.Marshal(uses) // it has only JSON's types
-			members[i].Config = maps.Clone(m.Config)
-			members[i].Config[config.StepColumns], changed = string(text), true
+			m.Config[config.StepColumns] = string(text)
 		}
 	}
-	return members, changed
 }
 
 // ColumnUses returns the uses of columns by all steps and conditions.

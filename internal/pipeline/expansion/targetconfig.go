@@ -52,7 +52,9 @@ func (d *Blueprint) TargetConfig(t definition.Target, streams []string) definiti
 		paused = append(paused, strings.ReplaceAll(table, ",", `\x2c`))
 	}
 	addSourceSystem(&d.Definition, t, c)
-	c[config.TrimChar] = d.Padding.keyFor(t)
+	if t.For == connectors.PurposeAnalytics {
+		c[config.TrimChar] = "true"
+	}
 	if !t.Endpoint.Target.Log { // --take-over gives its tokens to all targets
 		c[contract.TakeOverKey] = strings.Join(t.TakeOver, ",")
 	}

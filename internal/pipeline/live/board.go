@@ -150,7 +150,7 @@ const (
 	ChangeChore chore = iota
 	LogChore
 	TrimChore
-	PaddingChore
+	CorrectionChore
 	SchemaChore
 	SavedChore
 	choreCount

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/kafka"
@@ -134,7 +133,7 @@ func (s *Pipelines) TopicsOf(p *stored.Pipeline) (topics []string) {
 		if m.Role != api.RoleTarget {
 			topics = append(topics, m.Topic())
 		}
-		if definition.KeepsState(m.Config) || m.Config[connectors.CompleteChangesKey] != "" {
+		if definition.KeepsState(m.Config) || m.CompletesChanges() {
 			topics = append(topics, s.cluster.StateTopic(m.Name))
 		}
 	}
@@ -162,7 +161,5 @@ func (s *Pipelines) Observe(p *stored.Pipeline) status.Observation {
 // RestartTime limits the wait for tasks that restart with a new config.
 const RestartTime = 15 * time.Second
 
-// Workers describes the cluster's live workers.
-func (s *Pipelines) Workers() status.Workers {
-	return status.Workers{Count: s.cluster.Workers(), KnowSpreading: s.cluster.KnowsSpreading()}
-}
+// Workers returns the number of live workers.
+func (s *Pipelines) Workers() int { return s.cluster.Workers() }

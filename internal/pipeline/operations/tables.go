@@ -185,7 +185,7 @@ func (s *Operator) reloadTable(ctx context.Context, o status.Observation, table 
 		if len(sources) > 1 && len(copies) == 0 {
 			continue
 		}
-		isOrdered := len(copies) > 0 && s.cluster.KnowsOrders() && !m.AsSource().Records
+		isOrdered := len(copies) > 0 && !m.AsSource().Records
 		isStarting := m.State == stored.Running && !o.HasFailed(m) // an order waits for it
 		if !o.Runs(m) && !(isOrdered && isStarting) {
 			return fault.New(fault.Conflict, "The source %q is not running; try again when it runs", m.Part)
@@ -194,7 +194,7 @@ func (s *Operator) reloadTable(ctx context.Context, o status.Observation, table 
 			ids = append(ids, copies...)
 			continue
 		}
-		// No sink knows the table yet, a node is of an earlier release, or the source may refuse.
+		// No sink knows the table yet, or the source may refuse.
 		request := map[string][]string{"data-collections": {definition.AnyOf(definition.Literal(table))}}
 		if err := s.cluster.Signal(ctx, m.Name, live.SignalOf("execute-snapshot", request)); err != nil {
 			return err

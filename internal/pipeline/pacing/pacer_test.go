@@ -269,10 +269,7 @@ func TestRoutesAsText(t *testing.T) {
 			t.Errorf("%s: %+v, %v", text, got, err)
 		}
 	}
-	if got, err := ParseRoute("stream", "sink"); err != nil || got.Floor < 1<<40 {
-		t.Errorf("the route of an earlier release: %+v, %v", got, err)
-	}
-	for _, text := range []string{"join>out", "sink=", "sink=-1"} {
+	for _, text := range []string{"join>out=0", "sink", "sink=", "sink=-1"} {
 		if _, err := ParseRoute("stream", text); err == nil {
 			t.Errorf("%s is accepted", text)
 		}

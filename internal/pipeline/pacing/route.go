@@ -2,7 +2,6 @@ package pacing
 
 import (
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 )
@@ -30,17 +29,13 @@ func (r Route) String() string {
 	return strings.Join(names, ">") + "=" + strconv.FormatInt(r.Floor, 10)
 }
 
-// ParseRoute reads the result of Route.String. topic is the source's stream topic. An earlier
-// release has written no floor. Its sink may gather files for minutes, so only Limits.Bytes applies.
+// ParseRoute reads the result of Route.String. topic is the source's stream topic.
 func ParseRoute(topic, text string) (r Route, err error) {
-	path, floor, hasFloor := strings.Cut(text, "=")
-	r.Floor = math.MaxInt64
-	if hasFloor {
-		r.Floor, err = strconv.ParseInt(floor, 10, 64)
-	}
+	path, floor, _ := strings.Cut(text, "=")
+	r.Floor, err = strconv.ParseInt(floor, 10, 64)
 	names := append([]string{topic}, strings.Split(path, ">")...)
 	if err != nil || r.Floor < 0 || len(names)%2 != 0 {
-		return Route{}, fmt.Errorf("%q must have the form READER[>TOPIC>READER]...[=BYTES]", text)
+		return Route{}, fmt.Errorf("%q must have the form READER[>TOPIC>READER]...=BYTES", text)
 	}
 	for ; len(names) > 0; names = names[2:] {
 		r.Hops = append(r.Hops, Hop{Topic: names[0], Reader: names[1]})

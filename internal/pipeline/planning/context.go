@@ -96,15 +96,3 @@ func (c *contextCheck) checkReaders(p *planRun) {
 		}
 	}
 }
-
-// checkContextRelease refuses a context that a worker of an earlier release would not attach.
-func (p *planRun) checkContextRelease(cluster stored.Cluster) {
-	for _, s := range p.Sources {
-		if s.Context != nil && !cluster.KnowsContext() {
-			p.add(api.SeverityError, s.Name, connectors.Finding{
-				Code: connectors.CodeNoContext, Fix: "Upgrade all nodes first.",
-				Message: "A node runs an earlier release, which does not read the context of transactions.",
-			})
-		}
-	}
-}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/incidents"
 	"github.com/millrace/millrace/internal/pipeline/stored"
@@ -78,26 +77,6 @@ func (p continuityCheck) checkEndedSource(before *definition.Definition, old def
 				Message: fmt.Sprintf("The source's position is stored under its name %q. With another name, targets of "+
 					"events would miss changes and get the load again.", old.Name),
 				Fix: fmt.Sprintf("Write name: %s for this source.", old.Name),
-			})
-		}
-	}
-}
-
-// checkContinuityRelease refuses an edit after which a worker of an earlier release would skip the
-// changes of a kept sink, or the load of its new destination.
-func (p continuityCheck) checkContinuityRelease(isUpgraded func() bool) {
-	for _, m := range p.Next.With(api.RoleTarget) {
-		if !m.AsTarget().Events || p.IsNew(m) || m.Config[config.StreamLate] == "" {
-			continue
-		}
-		old := p.Old.Member(m.Name)
-		// A reload describes all tables in the new topics.
-		lacksDescriptions := p.Action != api.PlanReload && stored.HasNewNames(old.Inputs(), m.Inputs())
-		needsUpgrade := lacksDescriptions || old.Config[config.StreamLate] == "" || !p.HasLoad(m.Part)
-		if needsUpgrade && !isUpgraded() {
-			p.add(api.SeverityError, m.Part, connectors.Finding{
-				Code: connectors.CodeChangesMissed, Fix: "Upgrade all nodes first.",
-				Message: "A node runs an earlier release, on which the target would miss rows after this edit.",
 			})
 		}
 	}

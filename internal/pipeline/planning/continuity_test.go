@@ -10,7 +10,6 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/dev/testkit/fixture"
-	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/expansion"
 	"github.com/millrace/millrace/internal/pipeline/incidents"
 	"github.com/millrace/millrace/internal/pipeline/revision"
@@ -106,12 +105,10 @@ func TestReloadReplacesOnlyCopiesAndBrokenParts(t *testing.T) {
 	}
 }
 
-func TestMappingsOfEarlierReleasesKeepTheirConnectors(t *testing.T) {
+func TestEditedMappingKeepsItsOwnConnector(t *testing.T) {
 	t.Parallel()
-	file := fixture.EventFile("/a'", `/a', steps: [{mapping: 'row.without("x")'}]`)
-	old, l := fixture.Expand(t, fixture.Parse(t, file)), fixture.FixedLayout("millrace.")
-	l.Events["target"] = expansion.EventLayout{OutsideMin: 1}
-	old.Members = expansion.NewBlueprint(fixture.Define(t, old.Spec)).Expand(l)
+	file := fixture.EventFile("/a'", `/a', steps: [{mapping: 'row.without("x")', own_connector: true}]`)
+	old := fixture.Healing(t, file)
 	if !slices.ContainsFunc(old.Members, func(m stored.Member) bool { return m.Name == "shop.target.step1.id" }) {
 		t.Fatal("the mapping has no connector")
 	}
@@ -156,17 +153,6 @@ func TestNewStateIsReported(t *testing.T) {
 	}
 }
 
-func TestSomeEditsAwaitTheUpgrade(t *testing.T) {
-	t.Parallel()
-	for edit, want := range map[string]int{"/b'": 1, "/a', steps: [{function: f}]": 1, "/a', when: row.x > 1": 0} {
-		p := &planRun{Change: editOf(t, fixture.EventFile(), fixture.EventFile("/a'", edit)), out: &api.PipelinePlan{}}
-		continuityCheck{p}.checkContinuityRelease(func() bool { return false })
-		if len(p.out.Problems) != want {
-			t.Errorf("%s: %v", edit, p.out.Problems)
-		}
-	}
-}
-
 func TestReceiversKeepTheirSinksWhenNamesAreReused(t *testing.T) {
 	t.Parallel()
 	file := func(a, b, more string) string {
@@ -192,20 +178,12 @@ func TestReceiversKeepTheirSinksWhenNamesAreReused(t *testing.T) {
 	}
 }
 
-func TestMaskBehindStepOfEarlierRelease(t *testing.T) {
+func TestMaskBehindStepWithOwnConnector(t *testing.T) {
 	t.Parallel()
 	file := func(more string) string {
-		return fixture.EventFile("/a'", `/a', steps: [{mapping: 'row.without("x")'}`+more+"]")
+		return fixture.EventFile("/a'", `/a', steps: [{mapping: 'row.without("x")', own_connector: true}`+more+"]")
 	}
 	old := fixture.Healing(t, file(""))
-	d, err := definition.Define(old.Spec)
-	if err != nil {
-		t.Fatal(err)
-	}
-	l := expansion.LayoutOf(old, fixture.StoredOnly{}.TopicPrefix())
-	b := expansion.NewBlueprint(d)
-	l.Events["target"], b.Heals = expansion.EventLayout{OutsideMin: 1}, true
-	old.Members = b.Expand(l)
 	masked := fixture.Parse(t, file(`, {mapping: 'row.without("y")'}`))
 	c, err := revision.NewReviser(fixture.StoredOnly{Pipeline: old}).Prepare(t.Context(), masked)
 	if err != nil {

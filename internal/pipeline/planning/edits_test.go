@@ -39,9 +39,10 @@ func workFor(t *testing.T, old *stored.Pipeline, spec api.PipelineSpec) (work st
 func TestWorkOfChanges(t *testing.T) {
 	t.Parallel()
 	const (
-		mask  = "{mapping: 'row.without(\"x\")', tables: [a]}"
-		join  = "{join: {table: a, with: {b: {table: b, on: b=id, as: object}}}}"
-		other = "  - {name: b, url: 'mysql://b/b'"
+		mask     = "{mapping: 'row.without(\"x\")', tables: [a]}"
+		join     = "{join: {table: a, with: {b: {table: b, on: b=id, as: object}}}}"
+		noRepair = "\nverify: {repair: false}"
+		other    = "  - {name: b, url: 'mysql://b/b'"
 	)
 	steps := func(list ...string) string { return fixture.Minimal + "steps: [" + strings.Join(list, ", ") + "]" }
 	for _, c := range [][3]string{
@@ -49,7 +50,7 @@ func TestWorkOfChanges(t *testing.T) {
 		{fixture.Minimal, fixture.Minimal + "tables: [a]\npaused: [shop.a]\nexclude: [b]\nverify: {every: 1h}", ""},
 		{fixture.Minimal, fixture.Minimal + "    on_drop: drop\n    on_existing: replace", ""},
 		{fixture.Edited("@db", "@localhost"), fixture.Edited("@db", "@127.0.0.1:3306"), ""},
-		{fixture.Edited("@db", "@127.0.0.1"), fixture.Edited("@db", "@127.0.0.1:3307"), "all"},
+		{fixture.Edited("@db", "@127.0.0.1") + noRepair, fixture.Edited("@db", "@127.0.0.1:3307") + noRepair, "all"},
 		{fixture.Minimal, fixture.Edited("warehouse", "other"), "load target[*] end shop.target"},
 		{fixture.Minimal, fixture.Minimal + "    shape: history", "load target[*] end shop.target"},
 		{fixture.Minimal, fixture.Minimal + other + "}", "load b[*]"},
@@ -68,11 +69,11 @@ func TestWorkOfChanges(t *testing.T) {
 		{fixture.Minimal, steps("{function: f}"), "load [*]"},
 		{steps(mask), fixture.Minimal, "load [a]"},
 		{steps(mask), steps(strings.Replace(mask, "[a]", "[a, b]", 1)), "load [b]"},
-		{steps(mask), steps(strings.Replace(mask, "[a]", "[a], on_error: park", 1)), ""},
+		{steps(mask), steps(strings.Replace(mask, "[a]", "[a], on_error: suspend-row", 1)), ""},
 		{steps(mask), steps("{function: f, tables: [c]}", mask), "load [c]"},
 		{steps(mask, "{function: f, tables: [c]}"), steps("{function: f, tables: [c]}", mask), "load [a]"},
 		{steps(mask, join), steps(strings.Replace(mask, "x", "y", 1), join), "load [a]"},
-		{steps(mask), steps(mask, join), "load [b a] load target[*] end shop.target"},
+		{steps(mask), steps(mask, join) + noRepair, "load [b a] load target[*] end shop.target"},
 		{
 			fixture.Minimal + "on_new: hold\napproved: {shop.a: [id]}",
 			fixture.Minimal + "on_new: hold\napproved: {shop.a: [id, x]}",

@@ -25,7 +25,7 @@ func (p *planRun) addRemarks(m stored.Member, failed bool) {
 	}
 	for _, r := range remarks {
 		switch {
-		case r.Insecure && p.Action == api.PlanCreate:
+		case r.Insecure:
 			p.add(api.SeverityError, m.Part, r.Finding)
 		case failed || !r.Guess:
 			p.add(api.SeverityWarning, m.Part, r.Finding)

@@ -1,6 +1,7 @@
 package planning
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -62,10 +63,9 @@ func (p answerCheck) checkPadding() {
 	}
 	mix := "These tables keep their rows, and could get char(n) both with and without padding: " + definition.Enumerate(lasting) + "."
 	switch {
-	case changes && sink.TrimsChar() && !p.Padding.AllNodesTrim():
-		refuse("A node runs an earlier release, which ignores "+config.TrimChar+".", "Upgrade all nodes first.")
 	case changes && len(lasting) > 0 && old.Name != "":
-		refuse(mix, "Leave "+config.TrimChar+" as it was, or choose another database or schema.")
+		refuse(mix, fmt.Sprintf(`Set %s: "%t" in the target's config, or choose another database or schema.`,
+			config.TrimChar, old.TrimsChar()))
 	case changes && len(lasting) > 0 && !isChosen:
 		refuse(mix, "Set "+expansion.SetTrimChar+` if their values have no trailing blanks, and otherwise "false".`)
 	case len(padded) > 0 && !sink.TrimsChar() && !isChosen:

@@ -10,39 +10,30 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/revision"
 )
 
-type versionedCluster struct {
-	fixture.StoredOnly
-	upgraded bool
-}
-
-func (c versionedCluster) KnowsContext() bool { return c.upgraded }
-
-func TestCopiesKeepTheirPadding(t *testing.T) {
+func TestCopiesNeverMixTheirPadding(t *testing.T) {
 	t.Parallel()
+	const pad = "config: {char.trim.enabled: 'false'}"
 	const analytics, history, trim = "for: analytics,", "shape: history,", "config: {char.trim.enabled: 'true'}"
 	spec := func(fields string) api.PipelineSpec {
 		return fixture.Parse(t, "{pipeline: p, sources: [{url: 'postgres://u@db/a'}], "+
 			"targets: [{url: 'clickhouse://dw/b', "+fields+"}]}")
 	}
 	for _, c := range []struct {
-		before, after           string
-		oldNode, trims, refused bool
+		before, after  string
+		trims, refused bool
 	}{
 		{before: "name: other", after: analytics, trims: true},
-		{before: "name: other", after: analytics, oldNode: true},
 		{before: "name: other", after: analytics + history, trims: true, refused: true},
 		{before: "name: other", after: analytics + history + trim, trims: true},
 		{before: "", after: analytics, trims: true},
-		{before: analytics, after: analytics + "on_drop: drop"},
-		{before: analytics, after: analytics + trim, trims: true},
-		{before: analytics, after: analytics + trim, oldNode: true, trims: true, refused: true},
-		{before: analytics + trim, after: "", trims: true},
-		{before: history, after: history + analytics},
+		{before: analytics + pad, after: analytics + "on_drop: drop," + pad},
+		{before: analytics + pad, after: analytics, trims: true},
+		{before: analytics, after: ""},
+		{before: history, after: history + analytics, trims: true, refused: true},
+		{before: history, after: history + analytics + pad},
 		{before: history, after: history + trim, trims: true, refused: true},
 	} {
-		reviser := revision.NewReviser(versionedCluster{
-			fixture.StoredOnly{Pipeline: fixture.Expand(t, spec(c.before))}, !c.oldNode,
-		})
+		reviser := revision.NewReviser(fixture.StoredOnly{Pipeline: fixture.Expand(t, spec(c.before))})
 		change, err := reviser.Prepare(t.Context(), spec(c.after))
 		if err != nil {
 			t.Fatal(err)

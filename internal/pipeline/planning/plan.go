@@ -143,8 +143,6 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 		p.checkRemovedMasks()
 		p.checkSavedRows(s.live.SavedBookOf(c.Spec.Name).List())
 		p.contexts.checkReaders(p)
-		p.checkContextRelease(s.cluster)
-		p.checkKeysRelease(s.cluster.KnowsContext)
 		p.checkStepsBehindKafka()
 		s.noteCreatedTables(p)
 		for _, f := range s.live.FunctionsOf(p.Next) {
@@ -156,7 +154,6 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 		continuityCheck{p}.checkEventGaps()
 		s.checkUndelivered(ctx, p)
 		p.checkUnmaskable()
-		continuityCheck{p}.checkContinuityRelease(s.cluster.KnowsContext)
 		s.checkHeldBack(ctx, p)
 		s.checkTransactions(ctx, p)
 		p.checkPastRows()
@@ -165,7 +162,6 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 		collisions.checkHostAliases(ctx)
 		p.checkApplications(ctx)
 		p.checkAnswers(ctx)
-		p.checkEnums()
 		collisions.checkCollisions(ctx, s.foreignCopies(ctx, collisions))
 		s.checkReaders(p)
 	}

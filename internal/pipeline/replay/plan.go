@@ -69,7 +69,7 @@ func newReplayPlanner(
 ) *replayPlanner {
 	sink := p.End(t.Name)
 	return &replayPlanner{
-		feed: p.AllFeeds(c)[sink.Name], functionMS: stored.LatestEdits(c, p.UpstreamOf(sink)...).FunctionMS,
+		feed: p.Feeds[sink.Name], functionMS: stored.LatestEdits(c, p.UpstreamOf(sink)...).FunctionMS,
 		acrossEdits: acrossEdits, gets: messageFilter(t), counter: newChangeCounter(p, t),
 		sinceMS: since.UnixMilli(), earliestMS: since.UnixMilli(), nowMS: time.Now().UnixMilli(),
 	}
@@ -189,11 +189,10 @@ func (pl *replayPlanner) startIn(ctx context.Context, topic string, stream *rewi
 	if pl.acrossEdits {
 		return stream.StartAt(ctx, fromMS)
 	}
-	unrecordedMS := max(pl.feed.UnrecordedMS, pl.feed.RemovedMS)
 	pl.limit(pl.feed.UpstreamMS, gapUpstream)
-	pl.limit(unrecordedMS, gapUnrecorded)
+	pl.limit(pl.feed.UnrecordedMS, gapUnrecorded)
 	pl.limit(pl.functionMS, gapFunction)
-	return pl.startAfterHazards(ctx, stream, max(fromMS, pl.feed.UpstreamMS, unrecordedMS, pl.functionMS))
+	return pl.startAfterHazards(ctx, stream, max(fromMS, pl.feed.UpstreamMS, pl.feed.UnrecordedMS, pl.functionMS))
 }
 
 // startAfterHazards returns the offset at fromMS. If a later edit makes the messages before it unsafe

@@ -47,11 +47,8 @@ func TestReplayStopsAtEdits(t *testing.T) {
 		"a new login":            {feed: &stored.Feed{}, source: stored.EditTimes{ConfigMS: 5}},
 		"a shared function":      {feed: &stored.Feed{}, source: stored.EditTimes{FunctionMS: 5}, gap: gapFunction, start: 5},
 		"the receiving function": {feed: &stored.Feed{}, sink: stored.EditTimes{FunctionMS: 5}},
-		"a removed table":        {feed: &stored.Feed{RemovedMS: 5}, gap: gapUnrecorded, start: 5},
-		"an unrecorded edit":     {source: stored.EditTimes{ConfigMS: 5}, gap: gapUnrecorded, start: 5},
-		"an unrecorded target": {
-			source: stored.EditTimes{ConfigMS: 4}, sink: stored.EditTimes{CreatedMS: 4, ConfigMS: 4}, gap: gapJoined, start: 4,
-		},
+		"an unrecorded edit":     {feed: &stored.Feed{UnrecordedMS: 5}, gap: gapUnrecorded, start: 5},
+		"a later target":         {feed: &stored.Feed{JoinedMS: 4, SelectionMS: 4, UnrecordedMS: 4}, gap: gapJoined, start: 4},
 	} {
 		p := fixture.Healing(t, strings.Replace(fixture.HidingFile, "name: h", "name: h, origins: [log, load]", 1))
 		d, err := definition.Define(p.Spec)
@@ -59,9 +56,7 @@ func TestReplayStopsAtEdits(t *testing.T) {
 			t.Fatal(err)
 		}
 		sink := p.End("h")
-		if c.feed != nil {
-			p.Feeds = map[string]stored.Feed{sink.Name: *c.feed}
-		}
+		p.Feeds = map[string]stored.Feed{sink.Name: *c.feed}
 		cluster := editedCluster{times: map[string]stored.EditTimes{p.End("source").Name: c.source, sink.Name: c.sink}}
 		for _, across := range []bool{false, true} {
 			if across && c.gap != gapJoined {

@@ -41,6 +41,8 @@ type Change struct {
 	Shapes stored.SourceShapes
 	// IsUsersReload means that the definition stays, and all tables are loaded again.
 	IsUsersReload bool
+	// isAutomatic means that no user has seen the plan, so the targets save the rows that loads replace.
+	isAutomatic bool
 }
 
 // Load has the patterns of tables that one target gets again, or all targets if its name is empty.
@@ -81,7 +83,7 @@ func (c *Change) adoptTargets() {
 
 // CanRepair reports whether the leader may compare and repair a target in place of a load.
 func (c *Change) CanRepair(t definition.Target) bool {
-	return c.Next.Repairs() && cmp.Or(c.Spec.Verify, &api.VerifySettings{}).Every != "off" && c.Heals &&
+	return c.Next.Repairs() && cmp.Or(c.Spec.Verify, &api.VerifySettings{}).Every != "off" &&
 		!t.Endpoint.Target.Events && !t.Endpoint.Target.Log &&
 		!slices.ContainsFunc(c.Sources, func(s definition.Source) bool { return !s.AwaitsRepairs() })
 }
@@ -122,7 +124,6 @@ func (c *Change) ContinueStreams(ctx context.Context, l *expansion.Layout) bool 
 		}
 	}
 	if newSteps {
-		l.InsideMax = definition.StepsMax
 		for _, name := range c.SourceNames() {
 			l.RenewSteps(name)
 		}
@@ -148,13 +149,9 @@ func (c *Change) continues(d *expansion.Blueprint, l *expansion.Layout, part str
 	return len(old) > 0 && slices.EqualFunc(old, stored.MembersOf(d.Expand(l), part), stored.KeepsRows)
 }
 
-// continuesSources is continues for all sources with their steps. It finds the layout's InsideMax.
+// continuesSources is continues for all sources with their steps.
 func (c *Change) continuesSources(d *expansion.Blueprint, l *expansion.Layout) bool {
-	// Earlier releases ran at most the first step inside the source.
-	return slices.ContainsFunc([]int{definition.StepsMax, 1, 0}, func(stepsInside int) bool {
-		l.InsideMax = stepsInside
-		return !slices.ContainsFunc(c.SourceNames(), func(name string) bool { return !c.continues(d, l, name) })
-	})
+	return !slices.ContainsFunc(c.SourceNames(), func(name string) bool { return !c.continues(d, l, name) })
 }
 
 // repairMoved chooses a repair for all copies if nothing has changed but the servers. unmoved is the
@@ -199,7 +196,7 @@ func (c *Change) requestLoads(l *expansion.Layout) {
 // Request adds a request to each source.
 func (c *Change) Request(l *expansion.Layout, r connectors.ReloadRequest) {
 	// The plan shows the effects of new steps, but not the rows missing from a new source.
-	if c.Stranded != "" || c.HasOtherSources() {
+	if c.isAutomatic || c.Stranded != "" || c.HasOtherSources() {
 		r.Removal = connectors.RemoveFew
 	} else {
 		r.Planned = !c.IsUsersReload

@@ -96,16 +96,9 @@ func isSameServer(ctx context.Context, a, b site) bool {
 // continueOwnSteps keeps the step connectors of a target of events if they still fit, and otherwise
 // replaces them.
 func (c *Change) continueOwnSteps(former string, t definition.Target, l *expansion.Layout, newRows bool) {
-	history := l.Events[t.Name]
-	for outside := range len(t.Steps) + 1 {
-		tried := history
-		tried.OutsideMin = outside
-		l.Events[t.Name] = tried
-		if c.keepsSteps(former, t.Name, l, newRows) {
-			return
-		}
+	if c.keepsSteps(former, t.Name, l, newRows) {
+		return
 	}
-	l.Events[t.Name] = history
 	l.RenewSteps(t.Name)
 	if inputs := stored.StateInputs(t.Steps...); len(inputs) > 0 {
 		c.addLoad(t.Name, c.inputsOf(t, inputs))
@@ -159,7 +152,7 @@ func (c *Change) keepSource(
 	was, members := c.Old.End(s.Name), c.Expand(l)
 	unmoved := (&stored.Pipeline{Members: withPlacesOf(c.Blueprint, before).Expand(l)}).End(s.Name)
 	isMoved := !isSameServer(ctx, site{old.Location, was}, SiteOf(s.Location, members, s.Name))
-	checksPosition := c.Heals && s.AwaitsRepairs() // it reports a gap if the position is not in this log
+	checksPosition := s.AwaitsRepairs() // it reports a gap if the position is not in this log
 	switch {
 	case !was.SharesObjects(unmoved):
 		return false

@@ -5,7 +5,6 @@ import (
 	cryptorand "crypto/rand"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -101,7 +100,8 @@ func WithEras(old, next *stored.Pipeline, ranges map[string]TopicRange, shapes s
 	members := slices.Clone(next.Members)
 	for i, m := range members {
 		if h := histories[m.Name]; h != nil {
-			members[i].Config = withMasks(m.Config, h)
+			members[i].Config = maps.Clone(m.Config)
+			members[i].Config[config.StreamMasks] = h.Encode()
 		}
 	}
 	return members, nil
@@ -114,16 +114,6 @@ func nextEdit(eras []remask.Era) uint64 {
 		edit = max(edit, era.Edit+1)
 	}
 	return edit
-}
-
-// withMasks returns a config with histories. It keeps the connector away from the workers of earlier
-// releases, which would ignore them.
-func withMasks(c definition.Settings, h remask.Histories) definition.Settings {
-	c = maps.Clone(c)
-	c[config.StreamMasks] = h.Encode()
-	labels := AppendNew(definition.SplitList(c[config.PlacementLabels]), config.MasksLabel+"=true")
-	c[config.PlacementLabels] = strings.Join(labels, ",")
-	return c
 }
 
 // newlyProtected returns the patterns of the tables in which earlier records get NULL for a column,

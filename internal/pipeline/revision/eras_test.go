@@ -1,7 +1,6 @@
 package revision_test
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/internal/config"
@@ -41,8 +40,7 @@ func TestErasLastAsLongAsTheirRecords(t *testing.T) {
 		p = c.Next
 		sink := p.End("target").Config
 		h, err := remask.Decode(sink[config.StreamMasks])
-		isPlaced := strings.Contains(sink[config.PlacementLabels], config.MasksLabel)
-		if err != nil || len(h[topic].Eras) != edit.eras || isPlaced != (edit.eras > 0) {
+		if err != nil || len(h[topic].Eras) != edit.eras {
 			t.Errorf("edit %d gives %v, %v", i, sink, err)
 		}
 	}

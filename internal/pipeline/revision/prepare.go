@@ -14,6 +14,15 @@ import (
 // Prepare validates and expands a spec. Its only I/O identifies changed addresses, and finds the keys
 // of a source of records.
 func (s *Reviser) Prepare(ctx context.Context, spec api.PipelineSpec) (*Change, error) {
+	return s.prepare(ctx, spec, false)
+}
+
+// PrepareAutomatic is Prepare for a change that no user has asked for.
+func (s *Reviser) PrepareAutomatic(ctx context.Context, spec api.PipelineSpec) (*Change, error) {
+	return s.prepare(ctx, spec, true)
+}
+
+func (s *Reviser) prepare(ctx context.Context, spec api.PipelineSpec, isAutomatic bool) (*Change, error) {
 	old := &stored.Pipeline{}
 	if found := s.cluster.Load(spec.Name); spec.Name != "" && len(found) > 0 {
 		old = found[0]
@@ -24,18 +33,17 @@ func (s *Reviser) Prepare(ctx context.Context, spec api.PipelineSpec) (*Change, 
 	var d *definition.Definition
 	spec, err := definition.RestoreSecrets(spec, old.Spec)
 	if err == nil {
-		spec.Enums = expansion.ChooseEnums(spec, old)
+		spec.Enums = definition.ChooseEnums(spec)
 		d, err = definition.Define(spec)
 	}
 	if err != nil {
 		return nil, definition.RefuseSpec(err)
 	}
 	c := &Change{Blueprint: expansion.NewBlueprint(d), Old: old, Action: api.PlanChange, Changes: []api.KeyChange{}}
-	c.Stored, c.Heals = old, old.Heals || old.Index == 0
-	c.Padding = expansion.PaddingRule{Former: old, AllNodesTrim: s.cluster.KnowsContext}
+	c.Stored, c.isAutomatic = old, isAutomatic
 	c.Next = &stored.Pipeline{
 		Spec: spec, ID: old.ID, Index: old.Index, CutOver: old.CutOver, Skipped: old.Skipped,
-		Heals: c.Heals, Returns: old.Returns, CutoverRequest: old.CutoverRequest,
+		Returns: old.Returns, CutoverRequest: old.CutoverRequest, Corrections: old.Corrections,
 	}
 	if old.Index == 0 {
 		c.Action = api.PlanCreate
@@ -57,7 +65,6 @@ func (s *Reviser) Prepare(ctx context.Context, spec api.PipelineSpec) (*Change, 
 // carry events stay.
 func (s *Reviser) Renew(ctx context.Context, c *Change) {
 	l := expansion.NewLayout(s.cluster.TopicPrefix(), c.Old.ID)
-	l.Narrow = expansion.LayoutOf(c.Old, l.TopicPrefix).Narrow
 	c.Stored, c.Loads = nil, nil
 	unread := c.carryEvents(ctx, l)
 	if c.Action == api.PlanCreate {

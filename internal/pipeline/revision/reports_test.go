@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/connectors/transform"
-	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/dev/testkit/fixture"
 )
 
@@ -15,8 +14,7 @@ func TestEachCallerOfATargetsFunctionReports(t *testing.T) {
 	for _, target := range []string{"hook", "parks"} {
 		for _, m := range p.Senders(p.End(target)) {
 			prefix, _ := m.TargetFunctionPrefix()
-			if m.Config[prefix+transform.ReportsTopic] != "millrace.p.reports" ||
-				!strings.Contains(m.Config[config.PlacementLabels], config.ReportsLabel) {
+			if m.Config[prefix+transform.ReportsTopic] != "millrace.p.reports" {
 				t.Errorf("%s has the config %v", m.Name, m.Config)
 			}
 		}

@@ -150,7 +150,7 @@ func releaseTargets(ctx context.Context, p *stored.Pipeline) (left []api.Leftove
 func releaseTables(ctx context.Context, m stored.Member, cutOver bool) error {
 	ctx, cancel := context.WithTimeout(ctx, releaseTime)
 	defer cancel()
-	if cutOver { // it may have failed, or an earlier release has made it
+	if cutOver { // its record in the target may be missing
 		if err := m.RecordCutover(ctx, guard.HandedOver); err != nil {
 			return err
 		}

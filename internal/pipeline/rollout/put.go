@@ -38,6 +38,19 @@ func (s *Runner) Put(ctx context.Context, spec api.PipelineSpec, createOnly bool
 	return s.put(ctx, spec, createOnly)
 }
 
+// ApplyAutomatically makes an edit that no user has asked for, unless its plan has errors. The targets
+// save the rows that its loads replace (I10). The caller holds the pipeline's lock.
+func (s *Runner) ApplyAutomatically(ctx context.Context, spec api.PipelineSpec) error {
+	c, err := s.reviser.PrepareAutomatic(ctx, spec)
+	if err == nil {
+		err = planning.Refusal(s.planner.PlanChange(ctx, c))
+	}
+	if err == nil {
+		_, err = s.CarryOut(ctx, c)
+	}
+	return err
+}
+
 func (s *Runner) put(ctx context.Context, spec api.PipelineSpec, createOnly bool) (*api.Pipeline, error) {
 	unlock, err := s.lockSettled(ctx, spec.Name)
 	if err != nil {

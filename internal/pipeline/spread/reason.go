@@ -8,7 +8,6 @@ const (
 	OneWriter     Reason = "one-writer"
 	OneCaller     Reason = "one-caller"
 	NotParallel   Reason = "not-parallel"
-	MixedVersions Reason = "mixed-versions"
 	AwaitsSource  Reason = "awaits-source"
 	RoundedValues Reason = "rounded-values"
 	Settling      Reason = "settling"
@@ -30,8 +29,7 @@ const (
 var explanations = map[Reason]string{
 	OneWriter:        "this kind of target needs a single writer",
 	OneCaller:        "its calls share one order and one limit",
-	NotParallel:      "its config lacks stream.parallel: true",
-	MixedVersions:    "a node runs an earlier release",
+	NotParallel:      "its config has stream.parallel: false",
 	AwaitsSource:     "a source has not begun its first load",
 	RoundedValues:    "a restart would hide its warning about changed values",
 	Settling:         "it spreads after a while without table events",

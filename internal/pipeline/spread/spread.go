@@ -51,7 +51,7 @@ type Facts struct {
 	// Runs is true if all tasks run, and no change of the pipeline has begun.
 	Runs bool
 	// Obstacle is the leader's reason to keep a single task from spreading. Tasks that are already
-	// spread continue, unless it is MixedVersions.
+	// spread continue.
 	Obstacle Reason
 }
 
@@ -63,9 +63,6 @@ type Policy struct {
 
 // Wanted returns the number of tasks that the sink should have now.
 func (p *Policy) Wanted(f Facts, now time.Time) int {
-	if f.Obstacle == MixedVersions {
-		return 1 // an older node can become the leader, and would never answer Gather
-	}
 	maySpread := f.Runs && f.Obstacle == ""
 	for _, report := range f.Reports {
 		switch {

@@ -59,8 +59,6 @@ func (f HostedFunction) QueueObstacle() string {
 		return "it runs with " + config.ExactlyOnce + "=disabled"
 	case cmp.Or(c[config.TasksMax], "1") != "1":
 		return "its source has several tasks"
-	case c[config.ParkSecret] == "":
-		return "an earlier release has created the pipeline, and no change of the definition has followed"
 	}
 	return ""
 }

@@ -75,23 +75,6 @@ func (o Observation) describeRepeatedCalls(c expansion.Caller, tables []string, 
 	return note
 }
 
-// enumNotes names the steps and audit logs that see ENUM and SET values as numbers.
-func enumNotes(p *stored.Pipeline) []string {
-	if p.Spec.Enums != "" || !slices.ContainsFunc(p.Members,
-		func(m stored.Member) bool { return m.AsSource().NumbersEnums }) {
-		return nil
-	}
-	d, err := definition.Define(p.Spec)
-	if err != nil {
-		return nil
-	}
-	if readers := d.EnumNumberReaders(); len(readers) > 0 {
-		return []string{"Any ENUM and SET values are numbers for " + definition.Enumerate(readers) + ". " +
-			definition.EnumsFix}
-	}
-	return nil
-}
-
 // notesOldValues reports whether a member lacks old values that it only passes on, marked as unknown.
 // Its receiver may not need them, so the pipeline is not degraded.
 func (o Observation) notesOldValues(m stored.Member) bool {
@@ -155,7 +138,7 @@ func (o Observation) silentTargetNotes(status *api.PipelineStatus) (notes []stri
 
 // Notes returns the facts about the pipeline and its tables that need no action.
 func (o Observation) Notes(tables []api.PipelineTable) []string {
-	notes := append(append([]string{}, o.keptNotes()...), enumNotes(o.Pipeline)...)
+	notes := append([]string{}, o.keptNotes()...)
 	if o.CutoverRequest != nil {
 		notes = append(notes, "A cut-over is under way. Do not start the application before millrace pipeline cutover "+
 			"has succeeded.")

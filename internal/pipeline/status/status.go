@@ -32,7 +32,7 @@ type CopyID struct{ Source, Sink, Table string }
 
 // LeaderFacts are the inputs of a status that no connector reports.
 type LeaderFacts struct {
-	Workers   Workers
+	Workers   int
 	Functions []HostedFunction
 	// Warnings and Notes come from the leader's periodic work.
 	Warnings []api.PipelineProblem

@@ -71,19 +71,12 @@ func (o Observation) hasLoaded() bool {
 		!slices.ContainsFunc(tables, func(t api.PipelineTable) bool { return t.State == api.TableLoading })
 }
 
-// Workers describes the live workers of a cluster.
-type Workers struct {
-	Count int
-	// KnowSpreading is false while one of them runs a release without spread tasks.
-	KnowSpreading bool
-}
-
 // SpreadFacts returns the input of the policy that chooses the number of a sink's tasks.
-func (o Observation) SpreadFacts(sink stored.Member, workers Workers) spread.Facts {
+func (o Observation) SpreadFacts(sink stored.Member, workers int) spread.Facts {
 	tasks, _ := strconv.Atoi(sink.Config[config.TasksMax]) // a single task has none
 	facts := spread.Facts{
-		Sources: len(sink.Inputs()), Workers: workers.Count, Tasks: max(tasks, 1),
-		Runs: o.Runs(sink) && !o.Changing() && !o.CutOver, Obstacle: o.spreadObstacle(sink, workers),
+		Sources: len(sink.Inputs()), Workers: workers, Tasks: max(tasks, 1),
+		Runs: o.Runs(sink) && !o.Changing() && !o.CutOver, Obstacle: o.spreadObstacle(sink),
 	}
 	for _, task := range o.Reports[sink.Name].Tasks {
 		facts.Reports = append(facts.Reports, spread.Report(task.Detail[spread.Detail]))
@@ -91,7 +84,7 @@ func (o Observation) SpreadFacts(sink stored.Member, workers Workers) spread.Fac
 	return facts
 }
 
-func (o Observation) spreadObstacle(sink stored.Member, workers Workers) spread.Reason {
+func (o Observation) spreadObstacle(sink stored.Member) spread.Reason {
 	switch {
 	case sink.AsTarget().Effects:
 		return spread.OneCaller
@@ -99,8 +92,6 @@ func (o Observation) spreadObstacle(sink stored.Member, workers Workers) spread.
 		return spread.OneWriter
 	case sink.Config[connectors.StreamParallelKey] != "true":
 		return spread.NotParallel
-	case !workers.KnowSpreading:
-		return spread.MixedVersions
 	case o.hasRoundedValues(sink):
 		return spread.RoundedValues
 	case o.awaitsFirstLoad(sink):
@@ -127,7 +118,7 @@ func (o Observation) awaitsFirstLoad(sink stored.Member) bool {
 }
 
 // showSingleTasks says why running targets with several sources have a single task.
-func (o Observation) showSingleTasks(status *api.PipelineStatus, workers Workers) {
+func (o Observation) showSingleTasks(status *api.PipelineStatus, workers int) {
 	for _, m := range o.With(api.RoleTarget) {
 		if !m.HasSeveralSources() {
 			continue

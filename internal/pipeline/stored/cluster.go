@@ -43,22 +43,12 @@ type Cluster interface {
 	// AwaitStop returns when no worker runs a task of a stopped connector.
 	AwaitStop(ctx context.Context, connector string) error
 
-	// Workers returns the number of live workers. During an upgrade it returns 1, because an earlier
-	// release does not know helpers.
+	// Workers returns the number of live workers.
 	Workers() int
-	// KnowsOrders is false while a live node runs a release without orders.
-	KnowsOrders() bool
-	// KnowsContext is the same for the context of transactions.
-	KnowsContext() bool
-	// KnowsSavedRows is the same for the marks of changes, and for saved rows.
-	KnowsSavedRows() bool
-	// KnowsSpreading is the same for sinks whose sources spread over several tasks.
-	KnowsSpreading() bool
 	// FunctionVersion identifies the code and settings that a function runs now, with those of its
 	// canary. It is empty for an unknown function.
 	FunctionVersion(name string) string
-	// EditTimes returns zeros for an unknown connector.
-	EditTimes(connector string) EditTimes
+	EditHistory
 	// FunctionScale returns the keys of a deployed function's scale, which must not be changed.
 	FunctionScale(name string) map[string]string
 	TopicPrefix() string
@@ -85,6 +75,12 @@ type Cluster interface {
 
 // Kafka keeps the records of a pipeline's former definitions. This file finds the edits after which
 // these records may contain values that the target must no longer get.
+
+// EditHistory tells when connectors have changed.
+type EditHistory interface {
+	// EditTimes returns zeros for an unknown connector.
+	EditTimes(connector string) EditTimes
+}
 
 // EditTimes has the times of a connector in Unix ms. An unknown time is estimated on the late side.
 type EditTimes struct {

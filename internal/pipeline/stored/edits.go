@@ -11,7 +11,7 @@ import (
 )
 
 // LatestEdits returns the latest of each time of some connectors.
-func LatestEdits(c Cluster, members ...Member) (latest EditTimes) {
+func LatestEdits(c EditHistory, members ...Member) (latest EditTimes) {
 	for _, m := range members {
 		times := c.EditTimes(m.Name)
 		latest.CreatedMS = max(latest.CreatedMS, times.CreatedMS)
@@ -19,19 +19,6 @@ func LatestEdits(c Cluster, members ...Member) (latest EditTimes) {
 		latest.FunctionMS = max(latest.FunctionMS, times.FunctionMS)
 	}
 	return latest
-}
-
-// AllFeeds returns the stored feeds, and estimates the others. Earlier releases have stored none.
-func (p *Pipeline) AllFeeds(c Cluster) map[string]Feed {
-	feeds := map[string]Feed{}
-	maps.Copy(feeds, p.Feeds)
-	for _, sink := range p.With(api.RoleTarget) {
-		if _, stored := feeds[sink.Name]; !stored && sink.CanReplay() {
-			own, upstream := LatestEdits(c, p.Senders(sink)...), LatestEdits(c, p.UpstreamOf(sink)...)
-			feeds[sink.Name] = Feed{JoinedMS: own.CreatedMS, SelectionMS: own.ConfigMS, UnrecordedMS: upstream.ConfigMS}
-		}
-	}
-	return feeds
 }
 
 // outdatesRecords reports whether a target must not get earlier records again after an edit, although

@@ -24,12 +24,10 @@ type Feed struct {
 	// UpstreamMS is the last edit of the sources or steps whose effect the target cannot repeat for the
 	// earlier records in these topics.
 	UpstreamMS int64 `json:"upstream_ms,omitempty"`
-	// UnrecordedMS is the last change of their configs by a release that stores no feeds.
+	// UnrecordedMS is the last edit of the sources or steps whose effect is unknown.
 	UnrecordedMS int64 `json:"unrecorded_ms,omitempty"`
 	// AddedMS is the last edit that may have added tables to the pipeline.
 	AddedMS int64 `json:"added_ms,omitempty"`
-	// RemovedMS is the same for removed tables. Only the releases without remask have stored it.
-	RemovedMS int64 `json:"removed_ms,omitempty"`
 	// SelectionMS is the last edit of the steps or the condition inside the sink.
 	SelectionMS int64 `json:"selection_ms,omitempty"`
 	// ChoiceMS is the last edit that may have changed which changes the target gets: of its tables,
@@ -78,8 +76,7 @@ func (p *Pipeline) WithReplay(sink string, r *Replay) *Pipeline {
 func WithFeeds(ctx context.Context, c Cluster, p *Pipeline) *Pipeline {
 	var old *Pipeline
 	if found := c.Load(p.Spec.Name); len(found) > 0 {
-		old = new(*found[0])
-		old.Feeds = old.AllFeeds(c)
+		old = found[0]
 	}
 	next := *p
 	next.Feeds = NextFeeds(old, p, time.Now(), func(senders []Member) Offsets {

@@ -90,7 +90,7 @@ type Replay struct {
 	Sink  string  `json:"sink"`
 	Until Offsets `json:"until"`
 	// Start is the offset of the requested time. From is lower where a sender had not committed that
-	// offset at the time of the plan. Earlier releases did not store Start.
+	// offset at the time of the plan.
 	Start Offsets `json:"start,omitempty"`
 }
 

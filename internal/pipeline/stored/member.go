@@ -80,6 +80,11 @@ func (m Member) TrimsChar() bool {
 	return strings.EqualFold(strings.TrimSpace(m.Config[config.TrimChar]), "true")
 }
 
+// CompletesChanges reports whether a source gives each changed row a record with a key.
+func (m Member) CompletesChanges() bool {
+	return strings.EqualFold(strings.TrimSpace(m.Config[connectors.CompleteChangesKey]), "true")
+}
+
 // DeclaresPadding reports whether a source's messages show that a column is padded. Only Canal JSON
 // has the source's types, and for an array of a domain it has only the domain's name.
 func (m Member) DeclaresPadding(c *record.Column) bool {
@@ -162,22 +167,12 @@ const CleanTime = 15 * time.Second
 // HasSeveralSources reports whether the member is a sink that reads several topics.
 func (m Member) HasSeveralSources() bool { return m.Role == api.RoleTarget && len(m.Inputs()) > 1 }
 
-// WithTasks returns a copy of a sink with the given number of tasks. Several tasks also get the
-// placement label feature.spread, which keeps them off workers of an earlier release. Such a worker
-// would read all sources in task 0, and run the other tasks as helpers of a load.
+// WithTasks returns a copy of a sink with the given number of tasks.
 func (m Member) WithTasks(tasks int) Member {
-	const label = config.SpreadLabel + "=true"
 	m.Config = maps.Clone(m.Config)
-	labels := slices.DeleteFunc(definition.SplitList(m.Config[config.PlacementLabels]), func(l string) bool {
-		return l == label
-	})
 	delete(m.Config, config.TasksMax)
-	delete(m.Config, config.PlacementLabels)
 	if tasks > 1 {
-		m.Config[config.TasksMax], labels = strconv.Itoa(tasks), append(labels, label)
-	}
-	if len(labels) > 0 {
-		m.Config[config.PlacementLabels] = strings.Join(labels, ",")
+		m.Config[config.TasksMax] = strconv.Itoa(tasks)
 	}
 	return m
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/pipeline/definition"
@@ -27,9 +26,6 @@ type Pipeline struct {
 	CutoverRequest *api.StartCheck
 	// Skipped names the sinks and steps that a user has made skip records. A reload replaces them.
 	Skipped []string
-	// Heals makes repairs the default. Pipelines of earlier releases lack it, because their users may
-	// keep rows of their own in the copies.
-	Heals bool
 	// Returns means that a cut-over has started the pipeline, back to the former database.
 	Returns bool
 	// Intent is the change that has begun, and has not ended.
@@ -38,6 +34,15 @@ type Pipeline struct {
 	Outdated *Outdated
 	// Feeds are by the sinks of events. Cluster.Store keeps them up to date.
 	Feeds map[string]Feed
+	// Corrections are the edits that the leader has yet to make.
+	Corrections []Correction
+}
+
+// Correction names a key in a target's config whose value gives wrong results. The migration of
+// stored state lists it if only a reload can correct the copies. The leader then removes the key.
+type Correction struct {
+	Target string `json:"target"`
+	Key    string `json:"key"`
 }
 
 // Changing reports whether a change or restore of the pipeline has begun, and has not ended.
@@ -45,7 +50,8 @@ func (p *Pipeline) Changing() bool { return p.Intent != nil || p.Outdated != nil
 
 // Repairs reports whether Millrace may correct the copies without being asked.
 func (p *Pipeline) Repairs() bool {
-	return *cmp.Or(cmp.Or(p.Spec.Verify, &api.VerifySettings{}).Repair, &p.Heals) && !p.CutOver
+	repair := p.Verify().Repair
+	return (repair == nil || *repair) && !p.CutOver
 }
 
 // CanReload reports whether all sources are databases. Kafka may have the only copy of other records.
@@ -98,13 +104,6 @@ func (p *Pipeline) Describe() *api.Pipeline {
 // FollowsMigrations reports whether the pipeline carries schema changes back to an old database.
 func (p *Pipeline) FollowsMigrations() bool {
 	return p.Returns && len(p.Spec.Targets) > 0 && p.Spec.Targets[0].Config[contract.BaselineKey] != ""
-}
-
-// IsForAnalytics reports whether a target's copies are for analysts.
-func (p *Pipeline) IsForAnalytics(target string) bool {
-	return slices.ContainsFunc(p.Spec.Targets, func(t api.PipelineTarget) bool {
-		return definition.NameOf(t) == target && t.For == connectors.PurposeAnalytics
-	})
 }
 
 const (

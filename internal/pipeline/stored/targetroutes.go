@@ -37,15 +37,14 @@ func (p *Pipeline) TargetRoutes(c Cluster) (routes []TargetRoute, _ error) {
 	if err != nil {
 		return nil, definition.RefuseSpec(err)
 	}
-	feeds := p.AllFeeds(c)
 	for _, sink := range p.With(api.RoleTarget) {
 		for _, topic := range sink.Inputs() {
 			chain, t := p.ChainTo(sink, topic), d.Target(sink.Part)
 			if at := slices.IndexFunc(chain, Member.callsTarget); at >= 0 {
 				chain = chain[:at+1]
 			}
-			r := TargetRoute{Source: chain[0].Part, Target: sink.Part, Feed: feeds[sink.Name]}
-			r.EditedMS = lastEditOf(c, chain, feeds[sink.Name], sink.CanReplay())
+			r := TargetRoute{Source: chain[0].Part, Target: sink.Part, Feed: p.Feeds[sink.Name]}
+			r.EditedMS = lastEditOf(c, chain, p.Feeds[sink.Name], sink.CanReplay())
 			if t.Endpoint.Target.Events {
 				r.Origins = t.WantedOrigins()
 			}

@@ -24,9 +24,7 @@ func (w *watcher) chores() []supervisor.Chore {
 	var logs logWatch
 	var topics trimmer
 	var replicas replicaWatch
-	var padded paddingWatch
-	var oldRows oldRowUpgrade
-	var readers readersUpgrade
+	corrections := corrector{watcher: w}
 	var changed cachedPipeline
 	sinks := spreader{board: w.board}
 	keeper := savedKeeper{watcher: w, failed: map[string]time.Time{}}
@@ -50,6 +48,7 @@ func (w *watcher) chores() []supervisor.Chore {
 			w.board.SetOverdue(sup.Overdue())
 		}),
 		observed(keeper.run),
+		observed(corrections.run),
 		observed(func(ctx context.Context, _ *supervisor.Supervisor, o status.Observation) {
 			if err := sinks.run(ctx, w.service, o); err != nil {
 				w.log.Info("cannot change the number of a target's tasks yet", "err", err)
@@ -58,12 +57,6 @@ func (w *watcher) chores() []supervisor.Chore {
 		observed(func(ctx context.Context, _ *supervisor.Supervisor, o status.Observation) {
 			if err := w.service.rollout.RemoveSpareTasks(ctx, o); err != nil {
 				w.log.Info("cannot remove the further tasks of the first load yet", "err", err)
-			}
-			if err := oldRows.run(ctx, w.service, o.Pipeline); err != nil {
-				w.log.Info("cannot let the steps transform old rows yet", "err", err)
-			}
-			if err := readers.run(ctx, w.service, o, time.Now()); err != nil {
-				w.log.Info("cannot let the sources pace their loads yet", "err", err)
 			}
 			if err := w.service.replays.EndReplays(ctx, o.Pipeline); err != nil {
 				w.log.Debug("cannot check the progress of a replay", "err", err)
@@ -74,9 +67,6 @@ func (w *watcher) chores() []supervisor.Chore {
 			w.board.SetWarnings(live.TrimChore, topics.problems())
 			if err := replicas.check(ctx, w.service.cluster, o, w.board, time.Now()); err != nil {
 				w.log.Debug("cannot check the replicas of the topics", "err", err)
-			}
-			if err := padded.check(ctx, o.Pipeline, w.board, time.Now()); err != nil {
-				w.log.Debug("cannot look for padded columns", "err", err)
 			}
 			if err := logs.check(ctx, o, w.board, time.Now()); err != nil {
 				w.log.Debug("cannot check the log of a source", "err", err)

@@ -1,6 +1,8 @@
 package watch
 
 import (
+	"context"
+
 	"github.com/millrace/millrace/internal/pipeline/live"
 	"github.com/millrace/millrace/internal/pipeline/operations"
 	"github.com/millrace/millrace/internal/pipeline/replay"
@@ -12,6 +14,8 @@ import (
 type Leader struct {
 	// SweepRates has the budgets of servers, as config.SweepRates returns them. It is optional, and set before Lead.
 	SweepRates map[string]int
+	// Correct applies the next stored.Correction of a pipeline. It is optional, and set before Lead.
+	Correct func(ctx context.Context, pipeline string) error
 
 	cluster    stored.Cluster
 	live       *live.Pipelines

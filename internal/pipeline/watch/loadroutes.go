@@ -1,19 +1,16 @@
 package watch
 
 import (
-	"context"
 	"maps"
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/pacing"
-	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
@@ -23,8 +20,8 @@ const lingerLead = 16 << 20
 // WithReaders returns members whose sources know the routes to their sinks, and so pace their loads.
 // Cluster.Store calls it, because a load would wait for ever for a sink that has been replaced. So a
 // change of the targets restarts the sources.
-func WithReaders(p *stored.Pipeline) (members []stored.Member, changed bool) {
-	members = slices.Clone(p.Members)
+func WithReaders(p *stored.Pipeline) []stored.Member {
+	members := slices.Clone(p.Members)
 	for i, m := range members {
 		if m.Role != api.RoleSource || m.Topic() == "" {
 			continue
@@ -33,16 +30,16 @@ func WithReaders(p *stored.Pipeline) (members []stored.Member, changed bool) {
 		for _, route := range routesFrom(p, m.Topic()) {
 			routes = append(routes, route.String())
 		}
-		if readers := strings.Join(routes, ","); readers != m.Config[config.StreamReaders] {
-			members[i].Config, changed = maps.Clone(m.Config), true
-			members[i].Config[config.StreamReaders] = readers
+		c := maps.Clone(m.Config)
+		if len(routes) > 0 || c[config.StreamReaders] != "" {
+			c[config.StreamReaders] = strings.Join(routes, ",")
 		}
-		if m.Config[keyReadOrder] == "" && hasKey(m, keyReadOrder) && publishesLoads(p) {
-			members[i].Config, changed = maps.Clone(members[i].Config), true
-			members[i].Config[keyReadOrder] = "key"
+		if c[keyReadOrder] == "" && hasKey(m, keyReadOrder) && publishesLoads(p) {
+			c[keyReadOrder] = "key"
 		}
+		members[i].Config = c
 	}
-	return members, changed
+	return members
 }
 
 // keyReadOrder is the key of a source that can load in storage order.
@@ -96,35 +93,4 @@ func leadFloor(m stored.Member) int64 {
 		return lingerLead
 	}
 	return 0
-}
-
-// calmTime is how long a pipeline must have streamed before readersUpgrade restarts its sources.
-const calmTime = 10 * time.Second
-
-// readersUpgrade gives stream.readers to a pipeline of an earlier release. That restarts its sources,
-// so it waits while they have problems or loads: a user may just be skipping a row.
-type readersUpgrade struct {
-	// checked is the last Pipeline.Index that has needed nothing.
-	checked uint64
-	// busyAt is the last time at which the pipeline was not streaming.
-	busyAt time.Time
-}
-
-func (u *readersUpgrade) run(ctx context.Context, s *Leader, o status.Observation, now time.Time) error {
-	if o.Index == u.checked || o.Changing() {
-		return nil
-	}
-	if _, lacksReaders := WithReaders(o.Pipeline); !lacksReaders {
-		u.checked = o.Index
-		return nil
-	}
-	if u.busyAt.IsZero() || o.CutoverRequest != nil || o.Status().State != api.PipelineStreaming {
-		u.busyAt = now
-	}
-	if now.Sub(u.busyAt) < calmTime {
-		return nil
-	}
-	return s.replays.IfUnchanged(ctx, o.Pipeline, func() error {
-		return s.cluster.Store(ctx, o.Pipeline, "sources get the routes to their targets")
-	})
 }

@@ -3,6 +3,7 @@ package watch
 import (
 	"fmt"
 	"math"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -26,8 +27,8 @@ func TestSourceKnowsTheRoutesToAllSinks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	members, changed := WithReaders(c.Next)
-	if !changed || c.Next.Members[0].Config[config.StreamReaders] != "" {
+	members := WithReaders(c.Next)
+	if c.Next.Members[0].Config[config.StreamReaders] != "" {
 		t.Error("WithReaders must return changed copies")
 	}
 	p := &stored.Pipeline{Spec: c.Next.Spec, Members: members}
@@ -43,7 +44,7 @@ func TestSourceKnowsTheRoutesToAllSinks(t *testing.T) {
 	if strings.Join(got, ", ") != want {
 		t.Errorf("routes: %q, want %s", got, want)
 	}
-	if _, changed := WithReaders(p); changed {
+	if !reflect.DeepEqual(WithReaders(p), members) {
 		t.Error("a second call changes the config again")
 	}
 }
@@ -60,7 +61,7 @@ func TestLoadsForTargetsOfEventsGoByKey(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if members, _ := WithReaders(c.Next); members[0].Config[keyReadOrder] != want {
+		if members := WithReaders(c.Next); members[0].Config[keyReadOrder] != want {
 			t.Errorf("%s: the order is %q, want %q", target, members[0].Config[keyReadOrder], want)
 		}
 	}

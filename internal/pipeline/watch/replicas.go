@@ -18,7 +18,7 @@ import (
 const shortestReplicaPause, longestReplicaPause = 5 * time.Second, 5 * time.Minute
 
 // replicaWatch notes the topics of a pipeline that have too few replicas. That is no problem in the
-// status, because the pipeline works, and an upgrade must not make it degraded.
+// status, because the pipeline works.
 type replicaWatch struct {
 	index uint64
 	last  time.Time

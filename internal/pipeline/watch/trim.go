@@ -21,7 +21,7 @@ const defaultRetention = time.Hour
 
 // retention returns how long records stay after all readers have passed them. 0 leaves them to Kafka.
 func retention(p *stored.Pipeline) time.Duration {
-	if p.Spec.Retention == "" && p.Heals && p.CanReload() {
+	if p.Spec.Retention == "" && p.CanReload() {
 		return defaultRetention
 	}
 	d, _ := time.ParseDuration(p.Spec.Retention) // off gives 0

@@ -54,13 +54,11 @@ func (w *watcher) Observe() (view control.View, revision string, exists bool) {
 			versions[function] = w.service.cluster.FunctionVersion(function)
 		}
 	}
-	allSave := w.service.cluster.KnowsSavedRows()
 	view = control.View{
 		Streams: o.Streams(), Parts: parts(o), Every: p.CompareEvery(), OrphanedGaps: w.orphanedGaps(o),
 		RowsPerSecond: w.limits.RowsPerSecond, Servers: w.limits.Servers, AdaptsPause: p.Verify().Every == "",
 		Describe: func(id control.ID) (control.Policy, string, bool) {
 			r := rules.rulesOf(id)
-			r.policy.Saves = r.policy.Saves && allSave
 			var used []string
 			for _, function := range r.functions {
 				used = append(used, versions[function])
@@ -108,9 +106,6 @@ func (w *watcher) Send(ctx context.Context, m control.Message) error {
 		return err
 	}
 	if len(m.Reloads) > 0 {
-		if !cluster.KnowsOrders() { // a sink of an earlier release would not limit its deletions
-			return errors.New("reloads wait until all nodes are upgraded")
-		}
 		if err := cluster.Signal(ctx, m.Connector,
 			live.SignalOf(contract.OrdersSignal, requestsOf(p, m.Reloads))); err != nil {
 			return err
@@ -173,7 +168,7 @@ func (w *watcher) Work(ctx context.Context, job *supervisor.Job, batch control.B
 	case err != nil:
 	case task.Order.Action != control.Replace:
 		w.checks.Work(ctx, p, job, batch)
-	case w.service.cluster.KnowsOrders() && job.Clear(ctx, task):
+	case job.Clear(ctx, task):
 		message, verdict := "Records were lost, so Millrace starts this part anew, and repairs the copies.", control.Omitted
 		if err := w.service.rollout.ReplacePart(ctx, p, task.ID.Target); err != nil {
 			message = "Records were lost, and Millrace cannot start this part anew: " + configdef.PipelineText(err)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline/control"
@@ -244,7 +243,7 @@ var verdicts = map[cause]control.Verdict{
 // describe translates a result for the controller.
 func (s *session) describe(ctx context.Context, r result, o *control.Outcome) {
 	o.Began, o.Kept, o.Separate = time.UnixMilli(r.AsOfUnixMS), r.kept, r.pair.reloadsSeparately()
-	o.Renumbers = r.pair.err == nil && len(r.pair.Key()) == 0 && r.pair.source.Config[connectors.CompleteChangesKey] != ""
+	o.Renumbers = r.pair.err == nil && len(r.pair.Key()) == 0 && r.pair.source.CompletesChanges()
 	switch r.Result {
 	case api.ProofUnknown:
 		o.Verdict, o.Found = verdicts[r.cause], r.found

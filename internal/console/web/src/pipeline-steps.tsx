@@ -122,7 +122,7 @@ function OneStep({ form, target, list, set, step, index }: ListProps & { step: S
         {(kind === 'mapping' || kind === 'function') && (
           <Picker
             label={t.onError}
-            value={['suspend-row', 'park'].includes(spec.on_error ?? '') ? 'suspend-row' : 'suspend-table'}
+            value={spec.on_error === 'suspend-row' ? 'suspend-row' : 'suspend-table'}
             options={Object.entries(t.errorPolicies)}
             set={(on_error) => edit({ on_error })}
           />

@@ -24,7 +24,7 @@ test('the page of a pipeline leads with the action', async (t) => {
     pipeline: 'shop',
     verify: { every: '5s' }, // otherwise a copy that differs asks only after a minute
     sources: [{ url: MYSQL }],
-    steps: [{ mapping: 'row.id < 100 || row.id > 200 || 1 / (row.id - row.id) > 0', on_error: 'park' }],
+    steps: [{ mapping: 'row.id < 100 || row.id > 200 || 1 / (row.id - row.id) > 0', on_error: 'suspend-row' }],
     targets: [
       { name: 'replica', url: POSTGRES },
       { name: 'reports', url: CLICKHOUSE, for: 'analytics' },

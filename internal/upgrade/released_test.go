@@ -1,8 +1,7 @@
-package planning
+package upgrade
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -10,16 +9,16 @@ import (
 	"strings"
 	"testing"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/dev/testkit/fixture"
 	"github.com/millrace/millrace/internal/pipeline/definition"
-	"github.com/millrace/millrace/internal/pipeline/expansion"
-	"github.com/millrace/millrace/internal/pipeline/revision"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
-// releasedFiles returns pipeline files that the release bbe71f0f accepts.
+// releasedFiles returns pipeline files that release 0.3 accepts.
 func releasedFiles() (files []string) {
 	add := func(sources, targets []string, more string) {
 		list := func(role string, parts []string) (out []string) {
@@ -86,7 +85,7 @@ func releasedFile(sources, steps, targets string) string {
 	return fmt.Sprintf("{pipeline: p, sources: [%s], steps: [%s], targets: [%s]}", sources, steps, targets)
 }
 
-// filesOfRelease4 adds the sources, steps and targets that came with the release bac1e0d2.
+// filesOfRelease4 adds the sources, steps and targets that came with release 0.4.
 func filesOfRelease4() []string {
 	const source, target = "{name: s0, url: 'mysql://u@db/shop'}", "{name: t0, url: 'postgres://l@dw/copy'}"
 	file := releasedFile
@@ -102,7 +101,7 @@ func filesOfRelease4() []string {
 	)
 }
 
-// filesOfRelease5 adds the keys that came with the release c68b41e1.
+// filesOfRelease5 adds the keys that came with release 0.5.
 func filesOfRelease5() []string {
 	const source, target = "{name: s0, url: 'mysql://u@db/shop'}", "{name: t0, url: 'postgres://l@dw/copy'}"
 	return append(filesOfRelease4(),
@@ -117,9 +116,24 @@ func filesOfRelease5() []string {
 	)
 }
 
+// filesOfRelease6 adds the keys that came with release 0.6.
+func filesOfRelease6() []string {
+	const source, target = "{name: s0, url: 'mysql://u@db/shop'}", "{name: t0, url: 'postgres://l@dw/copy'}"
+	with := func(keys, file string) string { return strings.Replace(file, "{", "{"+keys+", ", 1) }
+	return append(filesOfRelease5(),
+		with("protect: [a.mail], confirm_calls: 9", releasedFile(source, `{mapping: 'row.without("mail")'}, {function: f}`,
+			target)),
+		with("enums: numbers", releasedFile(source, "{function: f, on_error: suspend-row}", target)),
+		with("reports: [{url: 'postgres://l@dw/checks'}]", releasedFile(source, "", `{name: t0, function: f},
+			{name: t1, url: 'kafka:///a', format: debezium-json}, {name: t2, url: 'audit:///log'},
+			{name: t3, url: 'https://hook/a%2Fb?z=1&a=2', config: {placement.labels: zone=a}}`)),
+	)
+}
+
 var storedKey = regexp.MustCompile(`(\S+)=("(?:[^"\\]|\\.)*")`)
 
-// releasedPipelines returns the pipelines that a release has stored for some files.
+// releasedPipelines returns the pipelines that a release has stored for some files. The releases wrote
+// these configs, so never rewrite them.
 func releasedPipelines(t *testing.T, release string, files []string) (saved []*stored.Pipeline) {
 	text, err := os.ReadFile("testdata/connectors-" + release + ".txt")
 	if err != nil {
@@ -137,8 +151,7 @@ func releasedPipelines(t *testing.T, release string, files []string) (saved []*s
 		case m.Part[0] == 't':
 			m.Role = api.RoleTarget
 		case m.Part == "s0":
-			spec := fixture.Parse(t, files[len(saved)])
-			saved = append(saved, &stored.Pipeline{Spec: spec, ID: "id", Index: 1, Heals: release != "bbe71f0f"})
+			saved = append(saved, &stored.Pipeline{Spec: storedSpecOf(t, release, files[len(saved)]), ID: "id", Index: 1})
 		}
 		saved[len(saved)-1].Members = append(saved[len(saved)-1].Members, m)
 	}
@@ -148,30 +161,39 @@ func releasedPipelines(t *testing.T, release string, files []string) (saved []*s
 	return saved
 }
 
-// The releases wrote the stored configs, so never rewrite them. A change of the pipeline must keep their
-// connectors and keys, and load nothing.
-func TestChangeOfReleasedPipelines(t *testing.T) {
+// storedSpecOf returns the spec that a release has stored for a file. It does not validate the file.
+func storedSpecOf(t *testing.T, release, file string) (spec api.PipelineSpec) {
+	if err := yaml.Unmarshal([]byte(file), &spec); err != nil {
+		t.Fatal(err)
+	}
+	if release == "0.6" {
+		spec.Enums = definition.ChooseEnums(parseRenamed(t, file))
+	}
+	return spec
+}
+
+// parseRenamed parses a file after the upgrade step for on_error.
+func parseRenamed(t *testing.T, file string) api.PipelineSpec {
+	return fixture.Parse(t, strings.ReplaceAll(file, "on_error: park", "on_error: suspend-row"))
+}
+
+// A converted definition states all choices: a new pipeline with it would have the same connectors.
+func TestReleasedPipelinesContinue(t *testing.T) {
 	t.Parallel()
-	saved := slices.Concat(releasedPipelines(t, "bbe71f0f", releasedFiles()),
-		releasedPipelines(t, "bac1e0d2", filesOfRelease4()), releasedPipelines(t, "c68b41e1", filesOfRelease5()))
-	for _, old := range saved {
-		spec := old.Spec
-		spec.Verify = &api.VerifySettings{Every: "1h"}
-		c, err := revision.NewReviser(fixture.StoredOnly{Pipeline: old}).Prepare(t.Context(), spec)
-		if err != nil || c.NeedsStop() {
-			t.Fatalf("%s: %v, %s", old.Members[0].Config, err, workFor(t, old, spec))
-		}
-		var upgraded stored.Pipeline
-		upgraded.Members, _ = expansion.WithOldRows(&c.Blueprint.Definition, old.Members)
-		upgraded.Members, _ = expansion.WithContracts(&c.Blueprint.Definition, upgraded.Members,
-			c.Next.Members[0].Config[config.ParkSecret])
-		for _, m := range c.Next.Members {
-			if !old.Heals {
-				delete(m.Config, config.ParkSecret)
-				delete(upgraded.Member(m.Name).Config, config.ParkSecret)
+	for release, files := range map[string][]string{
+		"0.3": releasedFiles(), "0.4": filesOfRelease4(), "0.5": filesOfRelease5(), "0.6": filesOfRelease6(),
+	} {
+		for i, old := range releasedPipelines(t, release, files) {
+			p := Convert(old, fmt.Sprintf(`{"heals": %t}`, release != "0.3"), noEdits{})
+			name := fmt.Sprintf("release %s, %s", release, files[i])
+			requireStated(t, name, p)
+			for j, m := range p.Members {
+				if m.Name != old.Members[j].Name || strings.Contains(m.Config[config.PlacementLabels], "feature.") {
+					t.Errorf("%s: %s has become %v", name, old.Members[j].Name, m.Config)
+				}
 			}
-			if !maps.Equal(m.Config, upgraded.Member(m.Name).Config) {
-				t.Errorf("got  %q\nwant %q", m.Config, old.Member(m.Name).Config)
+			if release == "0.6" && prepare(t, p, parseRenamed(t, files[i])).Action != api.PlanUnchanged {
+				t.Errorf("%s: the file differs from the converted %+v", name, p.Spec)
 			}
 		}
 	}

@@ -1,0 +1,49 @@
+package watch
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/pipeline/live"
+	"github.com/millrace/millrace/internal/pipeline/rollout"
+	"github.com/millrace/millrace/internal/pipeline/status"
+	"github.com/millrace/millrace/internal/pipeline/stored"
+	"github.com/millrace/millrace/internal/pipeline/supervisor"
+)
+
+// corrector applies a pipeline's stored corrections, and shows in the status why one has to wait.
+type corrector struct {
+	watcher  *watcher
+	failures int
+	retryAt  time.Time
+}
+
+func (c *corrector) run(ctx context.Context, _ *supervisor.Supervisor, o status.Observation) {
+	w := c.watcher
+	if len(o.Corrections) == 0 {
+		w.board.SetWarnings(live.CorrectionChore, nil)
+		return
+	}
+	// An edit would start the connectors that a user has stopped.
+	isHalted := slices.ContainsFunc(o.Members, func(m stored.Member) bool { return m.State != stored.Running })
+	if w.service.Correct == nil || isHalted || o.Changing() || time.Now().Before(c.retryAt) {
+		return
+	}
+	var warnings []api.PipelineProblem
+	if err := w.service.Correct(ctx, w.name); err != nil && ctx.Err() == nil {
+		c.retryAt = time.Now().Add(rollout.FinishRetry.Delay(c.failures))
+		c.failures++
+		waiting := o.Corrections[0]
+		warnings = append(warnings, api.PipelineProblem{
+			Severity: api.SeverityWarning, Code: string(connectors.CodeAnswersDiffer), Part: waiting.Target,
+			Message: "The target's " + waiting.Key + `: "false" gives wrong results, and Millrace cannot remove it yet: ` +
+				configdef.PipelineText(err),
+			Fix: "Remove that cause. Millrace then tries again.",
+		})
+	}
+	w.board.SetWarnings(live.CorrectionChore, warnings)
+}

@@ -1,0 +1,117 @@
+package upgrade
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/expansion"
+	"github.com/millrace/millrace/internal/pipeline/stored"
+)
+
+// Convert returns a pipeline in the present format. record is the JSON from which it was decoded. The
+// connectors keep their names, and so their offsets. Convert does no I/O, and leaves old unchanged.
+func Convert(old *stored.Pipeline, record string, edits stored.EditHistory) *stored.Pipeline {
+	former := readRecord(record)
+	next := *old
+	c := convertConnectors(old.Spec, old.ID, old.Members, former.Heals)
+	next.Spec, next.Members, next.Corrections = c.Spec, c.Members, c.Corrections
+	next.Feeds = convertFeeds(old, former, edits)
+	if old.Intent != nil && old.Intent.Next != nil { // the edit that has begun ends with these connectors
+		intent, successor := *old.Intent, *old.Intent.Next
+		c := convertConnectors(successor.Spec, successor.ID, successor.Members, former.Heals)
+		successor.Spec, successor.Members = c.Spec, c.Members
+		intent.Next, next.Intent = &successor, &intent
+		for _, correction := range c.Corrections {
+			if !slices.Contains(next.Corrections, correction) {
+				next.Corrections = append(next.Corrections, correction)
+			}
+		}
+	}
+	return &next
+}
+
+// convertConnectors returns a pipeline with only the converted definition, connectors and corrections.
+func convertConnectors(spec api.PipelineSpec, id string, members []stored.Member, heals bool) *stored.Pipeline {
+	p := &stored.Pipeline{Spec: cloneSpec(spec), ID: id, Members: slices.Clone(members)}
+	for i := range p.Members {
+		p.Members[i].Config = withoutFeatureLabels(p.Members[i].Config)
+	}
+	renameOnError(&p.Spec)
+	if !heals {
+		stateNoHealing(p)
+	}
+	// Each step reads the definition that the steps before it have left.
+	for _, step := range []func(*stored.Pipeline, *definition.Definition){
+		stateEnums, statePlacement, stateReloadModes, stateURLs, stateParallel, statePadding, stateSchemas,
+		addMissingKeys,
+	} {
+		// The connectors of a refused definition keep running as they are, until a user corrects it.
+		if d, err := definition.Define(p.Spec); err == nil && len(p.Members) > 0 {
+			step(p, d)
+		}
+	}
+	return p
+}
+
+func cloneSpec(spec api.PipelineSpec) (clone api.PipelineSpec) {
+	text, _ := json.Marshal(spec) // a spec has only JSON's types
+	_ = json.Unmarshal(text, &clone)
+	return clone
+}
+
+// expand returns the connectors that this release makes of a pipeline's definition.
+func expand(p *stored.Pipeline, d *definition.Definition) *stored.Pipeline {
+	first := p.Members[0] // a source, whose topic is its name behind the cluster's prefix
+	layout := expansion.LayoutOf(p, strings.TrimSuffix(first.Topic(), first.Name))
+	blueprint := expansion.NewBlueprint(d)
+	blueprint.Stored = p
+	return &stored.Pipeline{Members: blueprint.Expand(layout)}
+}
+
+// addMissingKeys gives the connectors the keys that later releases have introduced, such as the
+// contracts of steps. It leaves out a key that would make the copied rows wrong.
+func addMissingKeys(p *stored.Pipeline, d *definition.Definition) {
+	expanded := expand(p, d)
+	for _, m := range p.Members {
+		for key, value := range expanded.Member(m.Name).Config {
+			if _, has := m.Config[key]; has {
+				continue
+			}
+			with := m
+			with.Config = maps.Clone(m.Config)
+			with.Config[key] = value
+			if stored.KeepsRows(m, with) || isEventSpelling(p, m, key) {
+				m.Config[key] = value
+			}
+		}
+	}
+}
+
+// isEventSpelling reports whether a key gives a target of events its sources' spelling of Canal JSON.
+// Without it, the steps of release 0.4 turned the names of enums into numbers. No copy needs a reload.
+func isEventSpelling(p *stored.Pipeline, m stored.Member, key string) bool {
+	return p.End(m.Part).AsTarget().Events && slices.Contains(expansion.SpellingKeys, key)
+}
+
+// convertFeeds estimates the feeds that release 0.4 has not stored.
+func convertFeeds(p *stored.Pipeline, former formerRecord, edits stored.EditHistory) map[string]stored.Feed {
+	feeds := map[string]stored.Feed{}
+	for _, sink := range p.With(api.RoleTarget) {
+		if !sink.CanReplay() {
+			continue
+		}
+		feed, isStored := p.Feeds[sink.Name]
+		if !isStored {
+			own := stored.LatestEdits(edits, p.Senders(sink)...)
+			upstream := stored.LatestEdits(edits, p.UpstreamOf(sink)...)
+			feed = stored.Feed{JoinedMS: own.CreatedMS, SelectionMS: own.ConfigMS, UnrecordedMS: upstream.ConfigMS}
+		}
+		feed.UnrecordedMS = max(feed.UnrecordedMS, former.Feeds[sink.Name].RemovedMS)
+		feeds[sink.Name] = feed
+	}
+	return feeds
+}

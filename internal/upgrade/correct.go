@@ -1,0 +1,98 @@
+package upgrade
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/planning"
+	"github.com/millrace/millrace/internal/pipeline/rollout"
+	"github.com/millrace/millrace/internal/pipeline/stored"
+)
+
+// Correct applies the first of a pipeline's corrections, or removes it from the list if nothing is left
+// to do. It can take minutes. After an error or a crash, the next call continues.
+func Correct(ctx context.Context, changes *rollout.Runner, name string) error {
+	return changes.Modify(ctx, name, func(p *stored.Pipeline) error {
+		if len(p.Corrections) == 0 {
+			return nil
+		}
+		c, next := p.Corrections[0], *p
+		next.Corrections = p.Corrections[1:]
+		at := slices.IndexFunc(p.Spec.Targets, func(t api.PipelineTarget) bool {
+			return definition.NameOf(t) == c.Target && t.Config[c.Key] == "false"
+		})
+		if at < 0 || p.CutOver { // an edit has removed the key, or an application owns the copies
+			return store(ctx, changes, &next)
+		}
+		corrected := cloneSpec(p.Spec)
+		delete(corrected.Targets[at].Config, c.Key)
+		if c.Key == config.TrimChar {
+			isPadded, err := copiesPaddedColumn(ctx, p, p.End(c.Target))
+			isMirror := p.Spec.Targets[at].Shape == "" || p.Spec.Targets[at].Shape == definition.ShapeMirror
+			switch {
+			case err != nil:
+				return err
+			case !isPadded: // no row changes, so the target needs no reload
+				next.Spec, next.Members = corrected, withTrimming(p.Members, p.End(c.Target))
+				return store(ctx, changes, &next)
+			case !isMirror: // no reload can change past rows
+				return store(ctx, changes, &next)
+			}
+		}
+		return changes.ApplyAutomatically(ctx, corrected)
+	})
+}
+
+func store(ctx context.Context, changes *rollout.Runner, p *stored.Pipeline) error {
+	_, err := changes.StoreIntent(ctx, p, nil, "")
+	return err
+}
+
+// withTrimming returns a copy of members in which a sink trims char(n).
+func withTrimming(members []stored.Member, sink stored.Member) []stored.Member {
+	members = slices.Clone(members)
+	for i, m := range members {
+		if m.Name == sink.Name {
+			members[i].Config = maps.Clone(m.Config)
+			members[i].Config[config.TrimChar] = "true"
+		}
+	}
+	return members
+}
+
+// copiesPaddedColumn asks the sources whether a sink gets a column of the type char(n).
+func copiesPaddedColumn(ctx context.Context, p *stored.Pipeline, sink stored.Member) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, planning.PlanTime)
+	defer cancel()
+	// A join or sum can bring a column from a table that the sink does not copy.
+	hasState := slices.ContainsFunc(p.Members, func(m stored.Member) bool { return definition.KeepsState(m.Config) })
+	for _, source := range p.With(api.RoleSource) {
+		if !source.AsSource().PadsChar {
+			continue
+		}
+		survey := &connectors.Survey{}
+		err := source.Call(func(plugin *connectors.Plugin, resolved definition.Settings) (err error) {
+			if surveyor, ok := plugin.NewSource().(connectors.Surveyor); ok {
+				survey, err = surveyor.Survey(ctx, resolved)
+			}
+			return err
+		})
+		if err != nil {
+			return false, err
+		}
+		for _, t := range survey.Tables {
+			isCopied := hasState || p.Copies(sink, t.Table.Database+"."+t.Table.Name)
+			for _, column := range t.Table.Columns {
+				if isCopied && source.DeclaresPadding(&column) {
+					return true, nil
+				}
+			}
+		}
+	}
+	return false, nil
+}
