@@ -1,7 +1,7 @@
 # What a release consists of. `make release` builds all of it into dist/, with the same bytes each time. The Makefile
 # includes this file.
 
-RELEASE := 0.1.0
+RELEASE := 0.7.0
 # The SDKs' own version: they are older than the first release.
 SDKS    := 1.1.0
 DIST    := dist
@@ -81,10 +81,12 @@ test-chart: bin/release-tools/helm
 	cd $(RELEASE_TOOLS) && PATH="$(CURDIR)/bin/release-tools:$(CACHE)/chart-venv/bin:$$PATH" go test -vet=off -count 1 .
 
 # The last release. Its running pipelines must continue.
-RELEASED := $(CACHE)/release-c68b41e1
+PREVIOUS := 0.6
+RELEASED := $(CACHE)/release-$(PREVIOUS)
+PREVIOUS_COMMIT = $(shell internal/dev/testkit/releases/commit $(PREVIOUS))
 $(RELEASED)/bin/millrace-iceberg:
-	rm -rf $(RELEASED) && mkdir -p $(RELEASED) && git archive c68b41e1 | tar -xC $(RELEASED)
-	$(MAKE) --no-print-directory -C $(RELEASED) build VERSION=c68b41e1 COMMIT=c68b41e1
+	rm -rf $(RELEASED) && mkdir -p $(RELEASED) && git archive $(PREVIOUS_COMMIT) | tar -xC $(RELEASED)
+	$(MAKE) --no-print-directory -C $(RELEASED) build VERSION=$(PREVIOUS) COMMIT=$(PREVIOUS_COMMIT)
 
 test-upgrade: venv $(RELEASED)/bin/millrace-iceberg
 	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run go test -vet=off -count 1 -timeout $(TIMEOUT) ./internal/dev/pipelinetest \

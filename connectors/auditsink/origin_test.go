@@ -25,7 +25,7 @@ func must(t *testing.T, err error) {
 func TestReleasedLogContinuesWithContext(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	must(t, os.CopyFS(dir, os.DirFS("testdata/bac1e0d2")))
+	must(t, os.CopyFS(dir, os.DirFS("testdata/version-4")))
 	verified := func() *Chain {
 		chains, err := Verify(t.Context(), Options{Target: dir})
 		must(t, err)

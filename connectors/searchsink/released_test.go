@@ -8,7 +8,7 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
-// The sink continues on the documents and versions that the second release (commit 1ca0c546) wrote for the offsets 0
+// The sink continues on the documents and versions that release 0.2 wrote for the offsets 0
 // to 2. Never change them: they stand for the data of users.
 func TestStoredByVersion2(t *testing.T) {
 	both(t, func(t *testing.T, s testkit.SearchServer) {

@@ -3,9 +3,11 @@ package transform
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"testing"
 
 	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/dev/testkit/releases"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
@@ -57,11 +59,11 @@ sdk/typescript/node_modules/.bin/tsc --noCheck -p sdk/typescript`
 func TestReleasedSDKs(t *testing.T) {
 	t.Parallel()
 	python, node := testkit.PythonWith(t, "grpc"), testkit.Program(t, "node")
-	for _, release := range []string{"304200e", "1ca0c546", "bbe71f0f", "bac1e0d2", "c68b41e1"} {
+	for _, release := range releases.All {
 		t.Run(release, func(t *testing.T) {
 			dir := t.TempDir()
-			build := exec.CommandContext(t.Context(), "bash", "-c", buildReleased, "build", release, dir,
-				releasedGo, releasedPython, releasedTypeScript, releasedGoChanges)
+			build := exec.CommandContext(t.Context(), "bash", "-c", buildReleased, "build",
+				releases.Commit(t, release), dir, releasedGo, releasedPython, releasedTypeScript, releasedGoChanges)
 			if out, err := build.CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
@@ -72,7 +74,7 @@ func TestReleasedSDKs(t *testing.T) {
 				f := opened(t, opener(o))
 				got := results(t, f, in...)
 				p, want := pipe.ProfileOf(f), pipe.Profile{}
-				if release == "c68b41e1" { // Its SDKs are the first that report a profile.
+				if slices.Index(releases.All, release) >= slices.Index(releases.All, "0.5") { // SDKs report a profile
 					want = pipe.Profile{Concurrency: max(1, p.Concurrency), Spare: p.Spare, ChangeTime: p.ChangeTime}
 				}
 				if calls := o.Usage.Message().Invocations; p != want || calls != 1 {

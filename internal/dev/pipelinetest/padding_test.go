@@ -1,9 +1,9 @@
 package pipelinetest
 
 import (
+	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
+	"github.com/millrace/millrace/internal/dev/testkit/releases"
 )
 
 const (
@@ -139,17 +140,11 @@ func requireTrimmed(t *testing.T, tg target) {
 	}
 }
 
-// A copy of the release bac1e0d2 keeps its padding and its views until the user follows the status.
+// A copy of release 0.4 loses its padding by itself. It keeps its views until the user follows the status.
 func TestPaddedCopyOfRelease(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	release := filepath.Join(os.Getenv("MILLRACE_CACHE"), "millrace-bac1e0d2")
-	if _, err := os.Stat(release); err != nil {
-		dir := t.TempDir()
-		output(t, exec.Command("sh", "-c", `git -C ../../.. archive bac1e0d2 | tar -xC "$0"`, dir))
-		release = filepath.Join(dir, "program")
-		build(release, dir+"/millrace/cmd/millrace")
-	}
+	release := releases.Program(t, "0.4")
 	source := postgresDatabase(t, "REPLICATION")
 	execute(t, source.db, paddedBefore)
 	f := &fleet.Fleet{Bin: release, Dir: t.TempDir(), Args: []string{"--lease-ms", "5000"}}
@@ -165,17 +160,18 @@ func TestPaddedCopyOfRelease(t *testing.T) {
 	n.Kill()
 	f.Bin = bin
 	n.start()
-	n.awaitStatus("shop", "public.line.id, .mode", `char.trim.enabled: "true"`, "DROP VIEW `line__current`")
-	n.applyFile(analyticsFile(t, source, tg, "on_drop: drop"))
+	testkit.Eventually(t, *waitLimit, "the correction", func() error {
+		if file := string(output(t, n.pipeline("get", "shop"))); strings.Contains(file, "char.trim.enabled") {
+			return errors.New(file)
+		}
+		return nil
+	})
 	execute(t, source.db, paddedAfter)
-	expect(keys, "a   .", "d   .")
+	expect(keys, "a.", "d.")
+	n.awaitStatus("shop", "DROP VIEW `line__current`")
 	expect(noKey, "0")
-	n.requireAllCompared()
-
 	expect("DROP VIEW line__current")
 	expect(noKey, "1")
-	n.applyFile(analyticsFile(t, source, tg, `config: {char.trim.enabled: "true"}`))
-	expect(keys, "a.", "d.")
 	n.requireAllCompared()
 	expect("ALTER TABLE line UPDATE mode = 'MAIL ' WHERE id = 'a' SETTINGS mutations_sync = 1")
 	output(t, n.pipeline("verify", "shop", "--repair"))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/dev/testkit/releases"
 )
 
 // TestControlStoredByVersion4 continues from the parked changes, repairs, cut-over and inferred
@@ -20,6 +21,8 @@ import (
 func TestControlStoredByVersion4(t *testing.T) { continueStoredControl(t, "version-4") }
 
 func TestControlStoredByVersion5(t *testing.T) { continueStoredControl(t, "version-5") }
+
+func TestControlStoredByVersion6(t *testing.T) { continueStoredControl(t, "version-6") }
 
 func continueStoredControl(t *testing.T, version string) {
 	testkit.Integration(t, "database servers")
@@ -66,7 +69,7 @@ func (u controlUpgrade) spec(name string) api.PipelineSpec {
 
 func (u controlUpgrade) createPipelines() {
 	parks, asks, inferred := u.spec("parks"), u.spec("asks"), u.spec("inferred")
-	parks.Steps = []api.PipelineStep{{Mapping: `row.v != "bad" ? keep : fail("bad value")`, OnError: "park"}}
+	parks.Steps = []api.PipelineStep{{Mapping: `row.v != "bad" ? keep : fail("bad value")`, OnError: "suspend-row"}}
 	asks.Verify, asks.Targets[0].OnExisting = nil, "adopt"
 	inferred.Tables = nil
 	inferred.Sources[0] = api.PipelineSource{URL: "file:///proc/self/cwd/incoming/inferred*.csv", Config: lastingTopics()}
@@ -198,15 +201,14 @@ func unpackRelease(t *testing.T, archive string) string {
 	return dir
 }
 
-// A pipeline of the release gets its contracts without an edit, even for tables that have no changes.
-func TestUpgradeOfContracts(t *testing.T) {
-	if *releasedBin == "" {
-		t.Skip("SKIP: needs the programs of a release; make test-upgrade runs it")
-	}
+// A pipeline of release 0.5 gets its contracts without an edit, even for tables that have no changes.
+func TestContractsForRelease5(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
 	u := newControlUpgrade(t, t.TempDir())
 	u.write(numberedRows+"3", "users")
 	u.write("CREATE TABLE {t} (id int PRIMARY KEY, name text, level int)", "cards")
-	u.launch(*releasedBin)
+	u.launch(releases.Program(t, "0.5"))
 	spec := u.spec("p")
 	spec.Tables, spec.Steps = nil, []api.PipelineStep{
 		{Mapping: `row.change("v", "*")`},

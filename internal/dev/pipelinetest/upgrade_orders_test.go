@@ -14,10 +14,14 @@ import (
 
 // TestOrdersStoredByVersion5 continues from the fifth release's queue of a slow step, its order to
 // reload, its kept rows and its owners. The README beside the archive describes them.
-func TestOrdersStoredByVersion5(t *testing.T) {
+func TestOrdersStoredByVersion5(t *testing.T) { continueStoredOrders(t, "version-5") }
+
+func TestOrdersStoredByVersion6(t *testing.T) { continueStoredOrders(t, "version-6") }
+
+func continueStoredOrders(t *testing.T, version string) {
 	testkit.Integration(t, "database servers and Python")
 	t.Parallel()
-	u := ordersUpgrade{newControlUpgrade(t, unpackRelease(t, "version-5/orders.tar.gz"))}
+	u := ordersUpgrade{newControlUpgrade(t, unpackRelease(t, version+"/orders.tar.gz"))}
 	u.restoreMariaDB()
 	u.continueWith(bin)
 }

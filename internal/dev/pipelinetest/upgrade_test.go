@@ -33,6 +33,8 @@ func TestStoredByVersion4(t *testing.T) { continueStored(t, "version-4") }
 
 func TestStoredByVersion5(t *testing.T) { continueStored(t, "version-5") }
 
+func TestStoredByVersion6(t *testing.T) { continueStored(t, "version-6") }
+
 func continueStored(t *testing.T, version string) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()

@@ -40,7 +40,7 @@ var gate = []suite{
 				TestRenamedFieldStaysMasked TestMaskOutlastsRenamedDelivery TestReplay
 				TestProtect TestHeldTablesContinue TestFunctionContracts
 				TestRecipeValidate/mariadb TestRecipeNotify/mariadb TestRecipeAudit/mariadb TestRecipePublish/postgres
-				TestStoredByVersion5 TestControlStoredByVersion5 TestOrdersStoredByVersion5`,
+				TestStoredByVersion6 TestControlStoredByVersion6 TestOrdersStoredByVersion6 TestSavedStoredByVersion6`,
 			"connectors/mysqlcdc":    "TestRefusals TestCompressedTransaction",
 			"connectors/postgrescdc": "TestRefusals TestConfirmedWhenDurable TestBigTransaction",
 			"connectors/sqlsink": "TestRunsCommitStatesOfTheSource TestStreamRunsWithDependentRows " +

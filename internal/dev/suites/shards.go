@@ -392,17 +392,20 @@ var releaseShards = []suite{
 	{
 		name: "upgrade-pipelines", subject: "stored data of all releases, and running pipelines of the last one",
 		targets: []string{"test-upgrade"},
-		byMake:  selection{pipelinetest: "TestUpgrade TestUpgradeOfControl TestUpgradeOfOrders TestUpgradeOfContracts"},
+		byMake: selection{
+			pipelinetest: "TestUpgrade TestUpgradeOfControl TestUpgradeOfOrders TestUpgradeOfSaved TestUpgradeOfThreeNodes",
+		},
 		tests: selection{
 			systest: "TestStoredByVersion1 TestStoredByVersion2 TestIcebergOfVersion2",
 			pipelinetest: `TestStoredByVersion3 TestStoredByVersion4 TestControlStoredByVersion4
-				TestPaddedCopyOfRelease`,
+				TestStoredByVersion5 TestControlStoredByVersion5 TestOrdersStoredByVersion5
+				TestPaddedCopyOfRelease TestContractsForRelease5`,
 			"worker/transform": "TestReleasedSDKs",
 		},
 	},
 	{
-		name: "upgrade-clusters", subject: "rolling upgrades under load from each release",
-		tests: selection{systest: "TestRollingUpgrade"},
+		name: "upgrade-clusters", subject: "upgrades of a cluster under load from each release",
+		tests: selection{systest: "TestRollingUpgrade TestUpgradeWithStop"},
 	},
 	{
 		name: "install", subject: "go install from a git URL, the Go SDK in another module, and the demo",

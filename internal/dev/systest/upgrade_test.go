@@ -3,9 +3,6 @@ package systest
 import (
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -14,22 +11,36 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
+	"github.com/millrace/millrace/internal/dev/testkit/releases"
 	"github.com/millrace/millrace/internal/dev/testkit/shop"
 )
 
-// releases are the commits that upgrades begin at.
-var releases = []string{"304200e", "1ca0c546", "bbe71f0f", "bac1e0d2", "c68b41e1"}
-
-// TestRollingUpgrade fills a cluster of each release and upgrades it in the order of the Helm chart: the last
-// coordinator and the last worker at the same time, then those before them. Meanwhile a source, a function and a sink
-// work under load. No change is lost or doubled.
+// TestRollingUpgrade upgrades a cluster of the previous release in the order of the Helm chart: the last
+// coordinator and the last worker at the same time, then those before them.
 func TestRollingUpgrade(t *testing.T) {
-	for _, release := range releases {
-		t.Run(release, func(t *testing.T) { rollingUpgrade(t, release) })
+	upgradeUnderLoad(t, releases.Previous, func(ctx context.Context, nodes []*fleet.Node) {
+		for i := 2; i >= 0; i-- {
+			upgradeTogether(ctx, t, nodes[i], nodes[i+3])
+			t.Logf("coordinator-%d and worker-%d run the new version", i, i)
+		}
+	})
+}
+
+// TestUpgradeWithStop stops a cluster of each older release, and starts all its nodes with this version.
+func TestUpgradeWithStop(t *testing.T) {
+	for _, release := range releases.All[:len(releases.All)-1] {
+		t.Run(release, func(t *testing.T) {
+			upgradeUnderLoad(t, release, func(ctx context.Context, nodes []*fleet.Node) {
+				upgradeTogether(ctx, t, nodes...)
+			})
+		})
 	}
 }
 
-func rollingUpgrade(t *testing.T, release string) {
+// upgradeUnderLoad fills a cluster of a release, and lets upgrade replace its three coordinators and three
+// workers. Meanwhile a source, a function and a sink work under load. No change is lost or doubled.
+func upgradeUnderLoad(t *testing.T, release string, upgrade func(context.Context, []*fleet.Node)) {
+	program := releases.Program(t, release)
 	ctx, cancel := testkit.Context(t, 10*time.Minute)
 	defer cancel()
 	server, broker := testkit.MySQL(t), testkit.Kafka(t)
@@ -41,7 +52,7 @@ func rollingUpgrade(t *testing.T, release string) {
 	}
 	args := on(broker)
 	f := &fleet.Fleet{
-		Bin: buildRelease(ctx, t, release), Dir: t.TempDir(),
+		Bin: program, Dir: t.TempDir(),
 		Args: append(args, "--roles", "coordinator"),
 	}
 	t.Cleanup(func() {
@@ -80,7 +91,7 @@ func rollingUpgrade(t *testing.T, release string) {
 	prefix := testkit.UniqueName("up")
 	topic, masked := prefix+"."+name+".orders", prefix+".masked"
 	source := sourceConfig(server, name, prefix)
-	source["tasks.max"] = "3" // the first two releases ignore it, and their workers must not run helpers
+	source["tasks.max"] = "3" // the first two releases ignore it
 	create(ctx, t, cluster, prefix+"-source", source)
 	create(ctx, t, cluster, prefix+"-mask", map[string]string{
 		"connector.class": "transform", "tasks.max": "2", "topics": topic, "transform.output.topic": masked,
@@ -98,10 +109,7 @@ func rollingUpgrade(t *testing.T, release string) {
 	from := s.Seq()
 
 	f.Bin = bin
-	for i := 2; i >= 0; i-- {
-		upgradeTogether(ctx, t, f.Nodes[i], f.Nodes[i+3])
-		t.Logf("coordinator-%d and worker-%d run the new version", i, i)
-	}
+	upgrade(ctx, f.Nodes)
 
 	stopWriting()
 	writers.Wait()
@@ -126,7 +134,7 @@ func rollingUpgrade(t *testing.T, release string) {
 	once(ctx, t, broker, masked, s, from)
 }
 
-// upgradeTogether does what Kubernetes does with one pod of each StatefulSet: SIGTERM, the new version, and the
+// upgradeTogether does to some nodes what Kubernetes does to a pod: SIGTERM, the new version, and the
 // readiness probe.
 func upgradeTogether(ctx context.Context, t *testing.T, nodes ...*fleet.Node) {
 	t.Helper()
@@ -153,29 +161,4 @@ func upgradeTogether(ctx context.Context, t *testing.T, nodes ...*fleet.Node) {
 func ready(ctx context.Context, t *testing.T, n *fleet.Node) {
 	t.Helper()
 	testkit.Eventually(t, 30*time.Second, n.ID+" is ready", func() error { return api.NewClient(n.REST).Ready(ctx) })
-}
-
-// buildRelease builds the program of a commit, once for all runs.
-func buildRelease(ctx context.Context, t *testing.T, commit string) string {
-	t.Helper()
-	cache := os.Getenv("MILLRACE_CACHE")
-	if cache == "" {
-		cache = t.TempDir()
-	}
-	out := filepath.Join(cache, "millrace-"+commit)
-	if _, err := os.Stat(out); err == nil {
-		return out
-	}
-	src := t.TempDir()
-	script := `set -eo pipefail
-git -C ../../.. archive "$1" | tar -xC "$2"
-cd "$2"
-[ ! -d millrace/cmd/millrace ] || cd millrace/cmd/millrace
-go build -o "$3.part" . && mv "$3.part" "$3"`
-	cmd := exec.CommandContext(ctx, "bash", "-c", script, "build", commit, src, out)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if b, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", commit, err, b)
-	}
-	return out
 }
