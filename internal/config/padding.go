@@ -10,6 +10,6 @@ func trimCharKey() configdef.Key {
 		Name: TrimChar, Type: configdef.Boolean, Default: "false", Importance: configdef.Low, Group: "Common",
 		Rows: configdef.RowsChange,
 		Doc: "Whether a sink of rows gets char(n) without its trailing blanks, also in keys and arrays. Pipelines set " +
-			"this key for new targets for analytics. Load the tables again after a change.",
+			"this key for targets for analytics. Load the tables again after a change.",
 	}
 }

@@ -90,7 +90,7 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 			},
 			{
 				Name: connectors.StreamParallelKey, Type: configdef.Boolean, Default: "false",
-				Doc: "Pipelines set this key for a new target that can use it, unless its config has it. Several " +
+				Doc: "Pipelines set this key for a target that can use it, unless its config has it. Several " +
 					"sources then spread over several tasks, and a SQL target's connections.max is 16 by default.",
 			},
 			{
