@@ -63,14 +63,6 @@ func encodingName(name string) string {
 	return name
 }
 
-// addsCodePage reports whether a change of file.encoding only names a code page. The copied rows
-// then stay right, because the source has refused each row that was not Unicode.
-func addsCodePage(before, after string) bool {
-	page, _ := codePage(encodingName(after))
-	was := encodingName(before)
-	return page != nil && (was == encodingAuto || was == utf8Text)
-}
-
 // markedEncoding returns the encoding that a file's byte order mark names, or "" without a mark.
 // unicode.BOMOverride does not tell its choice, which a task needs to continue at a byte offset.
 func markedEncoding(head []byte) string {

@@ -59,7 +59,8 @@ var rowEffects = configdef.RowEffects{
 		Decimal,
 	},
 	Stay:   []string{AtOnce, MinimumAge, Interval, Cleanup, Finished, BatchSize, MaxRecord},
-	Unless: map[string]configdef.Harmless{Encoding: addsCodePage},
+	// The copied rows stay right, because the source has refused each row that was not Unicode.
+	Unless: map[string]configdef.Harmless{Encoding: configdef.From(encodingAuto, utf8Text)},
 }
 
 var spec = configdef.New(append([]configdef.Key{

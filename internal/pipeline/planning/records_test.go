@@ -12,13 +12,13 @@ import (
 func TestPlanWarnsOfForgottenTypes(t *testing.T) {
 	t.Parallel()
 	const source = "file:///in/*.csv\n    key: [id]"
-	const encoding = "\n    config: {file.encoding: utf-16}"
+	const format = "\n    config: {file.format: csv}"
 	inferred := []api.PipelineProblem{{Part: "source", Code: string(connectors.CodeTypesInferred)}}
 	for _, c := range []struct {
 		edit  string
 		notes []api.PipelineProblem
 		want  int
-	}{{encoding, inferred, 1}, {encoding, nil, 0}, {"", inferred, 0}} {
+	}{{format, inferred, 1}, {format, nil, 0}, {"", inferred, 0}} {
 		reviser := revision.NewReviser(fixture.StoredOnly{Pipeline: fixture.Healing(t, fixture.WithSource(source))})
 		change, err := reviser.Prepare(t.Context(), fixture.Parse(t, fixture.WithSource(source+c.edit)))
 		if err != nil {
