@@ -41,7 +41,7 @@ type mark struct {
 type progress struct {
 	Done  bool            `json:"done,omitempty"`
 	After json.RawMessage `json:"after,omitempty"` // the last _id that was emitted, as {"v": canonical extended JSON}
-	// Records replaces After in record order. An earlier release ignores it, and starts again.
+	// Records replaces After in record order.
 	Records recordRange `json:"records,omitzero"`
 	// Reload is the ID of the reload that After or Records belongs to.
 	Reload string `json:"reload,omitempty"`

@@ -26,7 +26,7 @@ func baselineKey() configdef.Key {
 }
 
 // followMigrations applies contract.BaselineKey. The other keys of a pipeline back forbid all DDL,
-// so that plans demand the original tables, and workers of earlier releases leave them alone.
+// so that plans demand the original tables.
 func (t *session) followMigrations() {
 	if t.v.String(contract.BaselineKey) == "" {
 		return

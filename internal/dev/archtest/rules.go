@@ -35,7 +35,7 @@ var (
 		"internal/network/idle", "internal/function/exprcolumns", "internal/network/dbsession", "internal/format/jsonscan",
 	}
 	// byContract are the packages that work with all connectors, and may know none of them.
-	byContract = []string{"internal/pipeline/...", "internal/verify/..."}
+	byContract = []string{"internal/pipeline/...", "internal/verify/...", "internal/upgrade"}
 	forTests   = []string{
 		"internal/dev/testkit/...", "internal/dev/bench/...", "internal/dev/soak", "connectors/connectortest/...",
 		"deploy/...",
@@ -161,6 +161,12 @@ var rules = append([]rule{
 		from:  []string{"internal/pipeline/bottleneck"},
 		allow: []string{"std:cmp", "std:slices", "std:time", "internal/api"},
 		why:   "the limit of a pipeline is a pure function of its tasks' reports",
+	},
+	{
+		from: []string{"..."}, except: []string{"internal/node", "coordinator/herder"},
+		deny: []string{"internal/upgrade/..."},
+		why: "the running code knows one format of stored state: only a new leader and a restore convert " +
+			"that of earlier releases",
 	},
 	{
 		from: []string{"..."}, except: []string{"internal/verify/connectorcheck"}, deny: []string{"internal/verify/erase"},

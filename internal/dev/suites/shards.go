@@ -14,7 +14,7 @@ var packageShards = []suite{
 			"internal/api/...": all, "internal/auth/...": all, "internal/cli": all, "internal/config": all,
 			"internal/console": all, "internal/format/...": all, "internal/function/...": all,
 			"internal/host/...": all, "internal/migrate": all, "internal/network/...": all, "internal/node": all,
-			"internal/pipeline/...":  all,
+			"internal/pipeline/...": all, "internal/upgrade": all,
 			"internal/telemetry/...": all, "internal/verify/contract": all, "internal/verify/derive": all,
 			"internal/verify/erase": all, "internal/verify/pairing": all, "proto/...": all, "sdk/go/...": all,
 			"connectors": all, "connectors/configdef": all, "connectors/record": all, "connectors/transform/...": all,

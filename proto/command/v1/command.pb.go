@@ -2826,7 +2826,7 @@ func (x *DeletePipeline) GetName() string {
 // Image is the whole replicated state: the body of a Raft snapshot.
 type Image struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Version of this layout, the lowest that can hold what is in it; a reader refuses what is newer than it knows. 2: drained, voided, topics. 3: functions. 4: noted offsets, deaths, the nodes' key. 5: history. 6: pipelines.
+	// Version of this layout. Each earlier one has a subset of its fields; a reader refuses a newer one.
 	Format      uint32             `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
 	Cluster     *SetCluster        `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Nodes       []*Node            `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`

@@ -79,7 +79,7 @@ func (e *Events) Doubted() *Events {
 // hasLostLog reports whether the source's data may be another than that of the copies.
 func (e *Events) hasLostLog() bool { return e.doubted || e.gap.isLostLog() }
 
-// addLegacyTerms reads a request of release bac1e0d2, where only the cause marks the reload of a gap.
+// addLegacyTerms reads a request of release 0.4, where only the cause marks the reload of a gap.
 func (e *Events) addLegacyTerms(name, cause string) {
 	if e != nil && (cause == causeLostLog || cause == causeUnequal) {
 		if _, stored := e.terms[name]; !stored {
