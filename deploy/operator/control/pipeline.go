@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/deploy/operator/v1alpha1"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 )
 
 // pipelines applies the resources of the kind Pipeline.
