@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -383,8 +382,12 @@ func (c *Coordinator) convertState(ctx context.Context) (err error) {
 	}
 	for _, cmd := range commands {
 		result, err := c.raft.Propose(ctx, command(cmd))
-		if err = cmp.Or(err, result.Err); err != nil {
+		if err != nil {
 			return fmt.Errorf("cannot convert the stored state: %w", err)
+		}
+		if result.Err != nil { // only damaged state is refused, and it must not stop the other pipelines
+			c.opts.Logger.Error("a stored pipeline cannot be converted: delete it, and create it again",
+				"pipeline", cmd.GetPutPipeline().GetPipeline().GetName(), "err", result.Err)
 		}
 	}
 	if len(commands) > 0 {
@@ -431,7 +434,7 @@ func (c *Coordinator) setCluster(ctx context.Context, now *commandv1.SetCluster)
 func newBase() uint64 { return uint64(time.Now().UnixMilli()) }
 
 func command(c *commandv1.Command) *commandv1.Command {
-	c.ProposedUnixMs, c.Protocol = time.Now().UnixMilli(), state.Needs(c)
+	c.ProposedUnixMs, c.Protocol = time.Now().UnixMilli(), max(c.Protocol, state.Needs(c))
 	return c
 }
 

@@ -54,7 +54,8 @@ func (r *restoration) convertPipelines() error {
 		command.ProposedUnixMs = time.Now().UnixMilli()
 		// Apply adds the cluster's base to the index of Raft's log.
 		if result := s.Apply(s.Index()+1-s.Cluster().GetIndexBase(), command); result.Err != nil {
-			return fmt.Errorf("cannot convert pipeline %s: %w", name, result.Err)
+			r.notef("Pipeline %s is damaged in the backup: %v. Delete it, and create it again.", name, result.Err)
+			continue
 		}
 		// The lost cluster may have ended before the conversion, which changes the digest but is no edit.
 		if latest, known := r.latest[name]; known && latest.Digest == before.Digest {

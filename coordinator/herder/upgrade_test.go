@@ -67,3 +67,16 @@ func TestRestoreConvertsItsBackup(t *testing.T) {
 		}
 	}
 }
+
+func TestDamagedPipelinesDoNotStopARestore(t *testing.T) {
+	t.Parallel()
+	r := &restoration{image: pipelineImage(formerSpec, "a", "x")}
+	r.image.Functions = nil
+	r.image.Pipelines = append(r.image.Pipelines, &commandv1.Pipeline{Name: "q", Spec: `{"cut off`})
+	if err := r.convertPipelines(); err != nil || len(r.notes) != 1 {
+		t.Fatalf("notes %q: %v", r.notes, err)
+	}
+	if p, q := r.image.Pipelines[0], r.image.Pipelines[1]; p.Spec != formerSpec || q.Spec != `{"cut off` {
+		t.Errorf("the damaged pipelines have become %v and %v", p, q)
+	}
+}

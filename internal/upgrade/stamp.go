@@ -17,8 +17,11 @@ type Stamp struct {
 // CurrentStamp returns the Stamp of each pipeline that this release stores.
 func CurrentStamp() Stamp { return Stamp{Format: format, Heals: true} }
 
-// NeedsConversion reports whether the JSON of a stored pipeline has an earlier format.
-func NeedsConversion(record string) bool { return readRecord(record).Format < format }
+// NeedsConversion reports whether the JSON of a stored pipeline has an earlier format. Damaged JSON
+// stays as it is.
+func NeedsConversion(record string) bool {
+	return json.Valid([]byte(record)) && readRecord(record).Format < format
+}
 
 // formerRecord has the fields of a stored pipeline's JSON that only this package reads.
 type formerRecord struct {
@@ -30,6 +33,6 @@ type formerRecord struct {
 }
 
 func readRecord(record string) (r formerRecord) {
-	_ = json.Unmarshal([]byte(record), &r) // a damaged pipeline can still be deleted
+	_ = json.Unmarshal([]byte(record), &r) // a field of another type keeps its zero value
 	return r
 }
