@@ -71,12 +71,13 @@ type storedSpec struct {
 
 	Feeds       map[string]stored.Feed `json:"feeds,omitempty"`
 	Corrections []stored.Correction    `json:"corrections,omitempty"`
+	Pinned      []string               `json:"pinned,omitempty"`
 }
 
 func encodeSpec(p *stored.Pipeline) (string, error) {
 	text, err := json.Marshal(storedSpec{
 		p.Spec, upgrade.CurrentStamp(), p.CutOver, p.Skipped, p.Returns, p.CutoverRequest, p.Intent, p.Outdated,
-		p.Feeds, p.Corrections,
+		p.Feeds, p.Corrections, p.Pinned,
 	})
 	return string(text), err
 }
@@ -129,7 +130,7 @@ func pipelinesOf(s *state.State, name string) (list []*stored.Pipeline) {
 		_ = json.Unmarshal([]byte(entry.Spec), &spec) // a pipeline from a damaged backup can still be deleted
 		p.Spec, p.CutOver, p.Skipped, p.Corrections = spec.PipelineSpec, spec.CutOver, spec.Skipped, spec.Corrections
 		p.Spec.Name, p.Returns, p.CutoverRequest = entry.Name, spec.Returns, spec.CutoverRequest
-		p.Intent, p.Outdated, p.Feeds = spec.Intent, spec.Outdated, spec.Feeds
+		p.Intent, p.Outdated, p.Feeds, p.Pinned = spec.Intent, spec.Outdated, spec.Feeds, spec.Pinned
 		for _, m := range entry.Members {
 			if connector, ok := s.Connector(m.Connector); ok {
 				p.Members = append(p.Members, stored.Member{

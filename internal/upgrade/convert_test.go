@@ -36,7 +36,7 @@ func prepare(t *testing.T, p *stored.Pipeline, spec api.PipelineSpec) *revision.
 func requireStated(t *testing.T, name string, p *stored.Pipeline) {
 	t.Helper()
 	spec := cloneSpec(p.Spec)
-	spec.Verify = &api.VerifySettings{Every: "7h"}
+	spec.Verify = &api.VerifySettings{Every: "7h", Repair: p.Verify().Repair}
 	c := prepare(t, p, spec)
 	if diff := cmp.Diff(p.Members, c.Next.Members); diff != "" || c.NeedsStop() {
 		t.Errorf("%s: an edit loads %v, and changes the connectors:\n%s", name, c.Loads, diff)
@@ -141,6 +141,27 @@ func TestPipelineOfRelease3NeitherRepairsNorTrims(t *testing.T) {
 		p := Convert(fixture.Healing(t, file+keys+"}"), `{}`, noEdits{})
 		if !reflect.DeepEqual(p.Spec, fixture.Parse(t, file+want+"}")) {
 			t.Errorf("%q becomes %+v, %+v", keys, p.Spec, p.Spec.Verify)
+		}
+	}
+}
+
+// An operator applies the unchanged file seconds after the upgrade.
+func TestFormerFileCannotDropRiskyKeys(t *testing.T) {
+	t.Parallel()
+	const file = "{pipeline: p, sources: [{url: 'mysql://u@db/a'}], steps: [{function: f}], " +
+		"targets: [{url: 'postgres://u@dw/b'}], "
+	old := fixture.Healing(t, file+"enums: numbers}")
+	old.Spec.Enums = ""
+	reviser := revision.NewReviser(fixture.StoredOnly{Pipeline: Convert(old, `{}`, noEdits{})})
+	for keys, refusal := range map[string]string{
+		"":                            "enums: numbers, retention: off, verify.repair: false",
+		"enums: names, retention: 1h": "has verify.repair: false,",
+		"enums: names, retention: 1h, verify: {repair: true}":       "",
+		"enums: numbers, retention: 'off', verify: {repair: false}": "",
+	} {
+		_, err := reviser.Prepare(t.Context(), fixture.Parse(t, file+keys+"}"))
+		if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
+			t.Errorf("%q: %v, want %q", keys, err, refusal)
 		}
 	}
 }

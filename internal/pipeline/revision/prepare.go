@@ -30,6 +30,9 @@ func (s *Reviser) prepare(ctx context.Context, spec api.PipelineSpec, isAutomati
 	if spec.OnNew == definition.OnNewHold && spec.Approved == nil {
 		spec.Approved = old.Spec.Approved
 	}
+	if err := checkPinned(old, spec); err != nil {
+		return nil, err
+	}
 	var d *definition.Definition
 	spec, err := definition.RestoreSecrets(spec, old.Spec)
 	if err == nil {
@@ -43,7 +46,7 @@ func (s *Reviser) prepare(ctx context.Context, spec api.PipelineSpec, isAutomati
 	c.Stored, c.isAutomatic = old, isAutomatic
 	c.Next = &stored.Pipeline{
 		Spec: spec, ID: old.ID, Index: old.Index, CutOver: old.CutOver, Skipped: old.Skipped,
-		Returns: old.Returns, CutoverRequest: old.CutoverRequest, Corrections: old.Corrections,
+		Returns: old.Returns, CutoverRequest: old.CutoverRequest, Corrections: old.Corrections, Pinned: old.Pinned,
 	}
 	if old.Index == 0 {
 		c.Action = api.PlanCreate
