@@ -136,12 +136,13 @@ func stateSchemas(p *stored.Pipeline, d *definition.Definition) {
 			exact := expanded.End(t.Name).Config[key]
 			switch {
 			case exact == "" || m.Config[key] != "" || m.Name == "":
-			case m.Config[definition.TransformsKey] == "": // without steps, the sink encodes nothing
+			case m.Config[definition.TransformsKey] == "": // the sink encodes nothing
 				m.Config[key] = exact
 			default:
 				stateKeys(&p.Spec.Targets[i].Config, m, definition.Settings{key: "false"})
+				hasSteps := t.InsideSink(t.AllSteps(definition.AnySource)) > 0
 				// Exact Protobuf has other types, which the existing copies and receivers would reject.
-				if convert.NameOf(m.Config[converter]) != convert.Protobuf {
+				if hasSteps && convert.NameOf(m.Config[converter]) != convert.Protobuf {
 					p.Corrections = append(p.Corrections, stored.Correction{Target: t.Name, Key: key})
 				}
 			}

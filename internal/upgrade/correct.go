@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
@@ -33,16 +34,19 @@ func Correct(ctx context.Context, changes *rollout.Runner, name string) error {
 		delete(corrected.Targets[at].Config, c.Key)
 		if c.Key == config.TrimChar {
 			isPadded, err := copiesPaddedColumn(ctx, p, p.End(c.Target))
-			isMirror := p.Spec.Targets[at].Shape == "" || p.Spec.Targets[at].Shape == definition.ShapeMirror
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case !isPadded: // no row changes, so the target needs no reload
+			}
+			if !isPadded { // no row changes, so the target needs no reload
 				next.Spec, next.Members = corrected, withTrimming(p.Members, p.End(c.Target))
 				return store(ctx, changes, &next)
-			case !isMirror: // no reload can change past rows
-				return store(ctx, changes, &next)
 			}
+		}
+		if shape := p.Spec.Targets[at].Shape; shape != "" && shape != definition.ShapeMirror {
+			return store(ctx, changes, &next) // no reload can correct past rows
+		}
+		if !p.Repairs() && !p.End(c.Target).AsTarget().Events {
+			return errors.New("that needs a reload, and verify.repair is false")
 		}
 		return changes.ApplyAutomatically(ctx, corrected)
 	})
