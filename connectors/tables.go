@@ -34,7 +34,7 @@ type Tables struct {
 
 	// Topic, of a source, is where the rows of a table go; false: it is not captured.
 	Topic func(schema, table string) (topic string, captured bool)
-	// OldTopic, of a source, is the name that older versions gave that topic: who has it goes on there. Optional.
+	// OldTopic, of a source, is the name that earlier releases gave that topic: who has it goes on there. Optional.
 	OldTopic func(schema, table string) string
 	// Captures, of a source, reports whether a column is captured as it is.
 	Captures func(schema, table, column string) bool

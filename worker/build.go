@@ -501,7 +501,7 @@ func usable(raw map[string]string) (parsed, error) {
 	return parsed{p, v, resolved}, nil
 }
 
-// helperSuffix may end the class in the stored config of a helper task. It has no meaning.
+// helperSuffix ends the class in the task configs that releases up to 0.6 have stored for helpers.
 const helperSuffix = " (helper)"
 
 // taskConfig returns an assigned config without helperSuffix.

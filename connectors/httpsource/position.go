@@ -25,7 +25,7 @@ type position struct {
 	// ETag and Modified are those of the answer that is done with.
 	ETag     string `json:"etag,omitempty"`
 	Modified string `json:"modified,omitempty"`
-	// Sound is stored with them: versions before had some that hide items, and did not say so.
+	// Sound is stored with them. Earlier releases stored some that hide items.
 	Sound bool `json:"sound,omitempty"`
 	// Sum is the mark of that answer, where its items count as a whole.
 	Sum string `json:"sum,omitempty"`

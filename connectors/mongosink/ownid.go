@@ -50,7 +50,7 @@ func (t *task) byKey(table *record.Table, key []int, row record.Row) (bson.D, er
 	return filter, nil
 }
 
-// makeWay deletes a row's document under its key's value: earlier versions wrote it there. The columns of the key are
+// makeWay deletes a row's document under its key's value: earlier releases wrote it there. The columns of the key are
 // in the filter, so that another row's document stays, whose own _id is that value.
 func (t *task) makeWay(p *pending, table *record.Table, key []int, row record.Row, index int) error {
 	old, err := t.values.id(table, key, row)

@@ -241,7 +241,9 @@ func (s *source) Poll(ctx context.Context) (*connectors.Batch, error) {
 	if s.stream == nil {
 		return s.listen(ctx)
 	}
-	if s.silent { // versions before stored such offsets, and people do. It is completed at once, so that a later change of subject or stream shows (I2)
+	// Users and earlier releases store such offsets. The task completes one at once, so that it notices
+	// a later change of the subject or stream (I2).
+	if s.silent {
 		s.silent = false
 		return &connectors.Batch{Offset: s.offset()}, nil
 	}

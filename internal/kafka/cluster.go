@@ -14,7 +14,7 @@ import (
 // Several Millrace clusters can share one Kafka, and their connectors can have the same names. So each stored offset
 // has a mark with the id of the cluster that wrote it: a header in the offsets topic, and the beginning of the metadata
 // in a consumer group. A cluster refuses offsets with another mark. Offsets without a mark come from Kafka Connect or
-// an earlier version, and belong to the cluster that stores them next.
+// an earlier release, and belong to the cluster that stores them next.
 
 // ErrForeign means that stored offsets belong to another Millrace cluster. A retry does not help.
 var ErrForeign = errors.New("another Millrace cluster owns the offsets")
@@ -130,8 +130,7 @@ func markOf(m *Fetched) string {
 	return ""
 }
 
-// markNote returns the metadata of a group's offset. The mark comes first, so that earlier versions ignore the note
-// instead of misreading it.
+// markNote returns the metadata of a group's offset. The mark comes first.
 func markNote(id, note string) string {
 	if id == "" {
 		return note

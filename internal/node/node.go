@@ -322,7 +322,7 @@ func (n *node) broker(isCoordinator bool) (*embedded.Broker, error) {
 			addr = strings.TrimSpace(string(b))
 		}
 	}
-	// Other users of the machine are not to read the records; earlier versions let all.
+	// Other users of the machine are not to read the records.
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o700)); err != nil {
 		return nil, fmt.Errorf("cannot create the directory of the embedded broker: %w", err)
 	}

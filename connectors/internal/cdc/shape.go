@@ -242,7 +242,7 @@ func (s *Shaping) Topic(prefix, db, table string) string {
 	return s.Topics.choose(s.route(name, TopicName), s.route(name, bytewiseName))
 }
 
-// OldTopic is the name that older versions gave the topic of a table.
+// OldTopic is the name that earlier releases gave the topic of a table.
 func (s *Shaping) OldTopic(prefix, db, table string) string {
 	return s.route(prefix+s.Delimiter+db+s.Delimiter+table, bytewiseName)
 }

@@ -19,17 +19,21 @@ var readersOfOldData = []string{
 	"connectors/internal/follow/owners.go", "connectors/mongosink/mirror_documents.go",
 	"connectors/record/typename.go", "connectors/sqlsink/expressions.go", "connectors/sqlsink/formercopy.go",
 	"connectors/sqlsink/internal/cutover/inherited.go", "connectors/sqlsink/owners.go",
-	"internal/pipeline/guard/owner.go",
+	"connectors/mongosink/ownid.go", "internal/pipeline/guard/owner.go",
 	// in topics and offsets
 	"connectors/filesource/checksum.go", "connectors/internal/cdc/snapshot/events.go",
 	"connectors/internal/cdc/snapshot/names.go", "connectors/mongocdc/names.go",
 	"internal/format/tabular/formernotes.go", "internal/function/parked/parked.go", "internal/kafka/existing.go",
 	"internal/pipeline/control/recent.go", "internal/verify/pipelinecheck/service.go",
+	"connectors/httpsource/position.go", "connectors/natsqueue/source.go", "connectors/internal/cdc/shape.go",
+	"connectors/tables.go", "internal/kafka/cluster.go",
+	// in the task configs of a load that runs during the upgrade
+	"worker/build.go",
 }
 
 // releaseMention matches the words with which code explains a branch for an earlier release.
 var releaseMention = regexp.MustCompile(
-	`(?i)\b(earlier|older|former)(\s|//)+releases?\b|\breleases?(\s|//)+0\.\d|Deprecated: `)
+	`(?i)\b(earlier|older|former)(\s|//)+releases?\b|\breleases? (up to )?0\.\d|Deprecated: `)
 
 func TestOnlyTheMigrationKnowsReleases(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(repositoryRoot, ".git")); err != nil {

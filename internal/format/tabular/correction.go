@@ -6,7 +6,7 @@ import (
 	"github.com/millrace/millrace/internal/format/notation"
 )
 
-// This file corrects the types and readings of existing columns. Only a user starts that, by a
+// This file corrects the types and readings of existing columns. A user starts that by a
 // declaration or by a reload.
 
 // adoptSettings applies the present config to the habits of a stored layout. It reports whether

@@ -45,7 +45,7 @@ func Open(dir string, limit int64) (*Store, error) {
 	if err := errors.Join(
 		os.MkdirAll(dir, 0o700),
 		os.Chmod(dir, 0o700),
-	); err != nil { // no other user of the machine is to read the code; earlier versions let all
+	); err != nil { // no other user of the machine is to read the code
 		return nil, fmt.Errorf("cannot use the store for function code: %w", err)
 	}
 	half, err := filepath.Glob(filepath.Join(dir, "*"+partial))
