@@ -19,7 +19,7 @@ func Convert(old *stored.Pipeline, record string, edits stored.EditHistory) *sto
 	next := *old
 	c := convertConnectors(old.Spec, old.ID, old.Members, former.Heals)
 	next.Spec, next.Members, next.Corrections = c.Spec, c.Members, c.Corrections
-	next.Pinned = pinnedKeys(old.Spec, next.Spec)
+	next.Pinned = pinnedSettings(old.Spec, next.Spec)
 	next.Feeds = convertFeeds(old, former, edits)
 	if old.Intent != nil && old.Intent.Next != nil { // the edit that has begun ends with these connectors
 		intent, successor := *old.Intent, *old.Intent.Next
@@ -35,16 +35,18 @@ func Convert(old *stored.Pipeline, record string, edits stored.EditHistory) *sto
 	return &next
 }
 
-// pinnedKeys returns the added keys whose defaults would delete rows or records, or give steps other
-// values. The defaults of the other added keys give the same rows, at most after a reload.
-func pinnedKeys(old, next api.PipelineSpec) (paths []string) {
+// pinnedSettings returns the settings that a user's file may lack, and whose defaults would delete rows
+// or records, or give steps other values. Other defaults give the same rows, at most after a reload.
+func pinnedSettings(old, next api.PipelineSpec) (settings []string) {
+	if next.Enums == definition.EnumNumbers { // up to release 0.6, a file without the key kept this choice
+		settings = append(settings, "enums: "+next.Enums)
+	}
 	for _, change := range definition.Diff(old, next) {
-		hasNumbers := change.Key == "enums" && next.Enums == definition.EnumNumbers
-		if hasNumbers || change.Key == "verify.repair" || change.Key == "retention" {
-			paths = append(paths, change.Key)
+		if change.Key == "verify.repair" || change.Key == "retention" {
+			settings = append(settings, change.Key+": "+*change.New)
 		}
 	}
-	return paths
+	return settings
 }
 
 // convertConnectors returns a pipeline with only the converted definition, connectors and corrections.

@@ -155,7 +155,7 @@ func TestFormerFileCannotDropRiskyKeys(t *testing.T) {
 	reviser := revision.NewReviser(fixture.StoredOnly{Pipeline: Convert(old, `{}`, noEdits{})})
 	for keys, refusal := range map[string]string{
 		"":                            "enums: numbers, retention: off, verify.repair: false",
-		"enums: names, retention: 1h": "has verify.repair: false,",
+		"enums: names, retention: 1h": "has verify.repair: false from",
 		"enums: names, retention: 1h, verify: {repair: true}":       "",
 		"enums: numbers, retention: 'off', verify: {repair: false}": "",
 	} {

@@ -18,14 +18,17 @@ func checkPinned(old *stored.Pipeline, spec api.PipelineSpec) error {
 	}
 	var missing []string
 	for _, change := range definition.Diff(old.Spec, spec) {
-		if change.New == nil && slices.Contains(old.Pinned, change.Key) {
-			missing = append(missing, change.Key+": "+*change.Old)
+		if change.New != nil || change.Old == nil {
+			continue
+		}
+		if setting := change.Key + ": " + *change.Old; slices.Contains(old.Pinned, setting) {
+			missing = append(missing, setting)
 		}
 	}
 	if len(missing) == 0 {
 		return nil
 	}
-	return fault.New(fault.Invalid, "Pipeline %s has %s, which an upgrade has added to keep its behaviour. The "+
+	return fault.New(fault.Invalid, "Pipeline %s has %s from before an upgrade, but the file lacks that. The "+
 		"default could change or delete rows, so write this or another value into the file; see %s",
 		spec.Name, definition.Enumerate(missing), shell.Command("millrace pipeline get", spec.Name))
 }

@@ -36,8 +36,8 @@ type Pipeline struct {
 	Feeds map[string]Feed
 	// Corrections are the edits that the leader has yet to make.
 	Corrections []Correction
-	// Pinned has the paths of the keys that an edit may change, but not leave out. The migration of stored
-	// state has added them, so the user's file lacks them, and their defaults would change or delete rows.
+	// Pinned has settings, as KEY: VALUE, that an edit may change, but not leave out. The migration of stored
+	// state lists those that the user's file may lack, and whose defaults would change or delete rows.
 	Pinned []string
 }
 
