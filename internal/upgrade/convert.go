@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/expansion"
@@ -54,6 +55,7 @@ func convertConnectors(spec api.PipelineSpec, id string, members []stored.Member
 	p := &stored.Pipeline{Spec: cloneSpec(spec), ID: id, Members: slices.Clone(members)}
 	for i := range p.Members {
 		p.Members[i].Config = withoutFeatureLabels(p.Members[i].Config)
+		markEqualCopies(p.Members[i].Config)
 	}
 	renameOnError(&p.Spec)
 	if !heals {
@@ -70,6 +72,20 @@ func convertConnectors(spec api.PipelineSpec, id string, members []stored.Member
 		}
 	}
 	return p
+}
+
+// markEqualCopies converts the request with which release 0.4 started a pipeline back after a cut-over.
+// It said with a pattern for no table that the copies are equal already.
+func markEqualCopies(source definition.Settings) {
+	var requests []connectors.ReloadRequest
+	_ = json.Unmarshal([]byte(source[connectors.ReloadRequestsKey]), &requests) // most connectors have none
+	if at := slices.IndexFunc(requests, func(r connectors.ReloadRequest) bool {
+		return r.Tables == "^$" && !r.Equal
+	}); at >= 0 {
+		requests[at].Equal = true
+		text, _ := json.Marshal(requests) // it has only text, numbers and flags
+		source[connectors.ReloadRequestsKey] = string(text)
+	}
 }
 
 func cloneSpec(spec api.PipelineSpec) (clone api.PipelineSpec) {

@@ -182,6 +182,16 @@ func TestInterruptedEditIsConverted(t *testing.T) {
 	}
 }
 
+func TestPipelineBackOfRelease4NeedsNoRepair(t *testing.T) {
+	t.Parallel()
+	old := fixture.Healing(t, fixture.Minimal)
+	old.End("source").Config[connectors.ReloadRequestsKey] = `[{"id":1,"tables":"^$","repair":true}]`
+	got := Convert(old, healing, noEdits{}).End("source").Config[connectors.ReloadRequestsKey]
+	if got != `[{"id":1,"tables":"^$","repair":true,"equal":true}]` {
+		t.Errorf("the source gets the requests %s", got)
+	}
+}
+
 type editedAt map[string]stored.EditTimes
 
 func (e editedAt) EditTimes(connector string) stored.EditTimes { return e[connector] }
