@@ -106,7 +106,9 @@ func TestPacerFallsBackToLoginOfNode(t *testing.T) {
 			d := runner.Deps{
 				Kafka: source, NodeKafka: node, Connector: "source", OffsetsTopic: "offsets", Offsets: &kafka.OffsetReader{},
 				Gate: &runner.Gate{}, Progress: runner.NewProgress(), Logger: testkit.Logger(t),
-				Settings: runner.Settings{Stream: "stream", Readers: []string{c.route + "=0"}, Lead: pacing.Limits{Bytes: lead}},
+				Settings: runner.Settings{
+					Stream: "stream", Readers: []string{c.route + "=0"}, Lead: pacing.Limits{Bytes: lead},
+				},
 			}
 			p, err := newLoadPacer(t.Context(), d, openAdmin(t, source))
 			if err != nil {

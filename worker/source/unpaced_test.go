@@ -46,7 +46,8 @@ func TestLoadWithoutTicketsIsBounded(t *testing.T) {
 		}
 	}
 	settings := runner.Settings{
-		Stream: "stream", Readers: []string{"sink"}, Lead: pacing.Limits{Time: time.Second, Bytes: leadRows * rowBytes},
+		Stream: "stream", Readers: []string{"sink=0"},
+		Lead:       pacing.Limits{Time: time.Second, Bytes: leadRows * rowBytes},
 		MaxRecords: 100, MaxBytes: 8 << 20,
 	}
 	if err := b.run(t, task, settings); err != nil {
