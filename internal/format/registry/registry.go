@@ -1,6 +1,8 @@
-// Package registry is a client of schema registries with Confluent's REST interface: it registers schemas, looks them up and remembers both.
+// Package registry is a client of schema registries with Confluent's REST interface. It registers
+// schemas, looks them up and remembers both.
 //
-// A Client is safe for concurrent use. What fails for another cause than the schema is a retriable error: nobody answers, or a proxy does, or the login is refused.
+// A Client is safe for concurrent use. An error that the schema has not caused is retriable, such as a
+// missing answer, the answer of a proxy, or a refused login.
 // No record is to blame for it, and so none may be passed over (I5).
 package registry
 

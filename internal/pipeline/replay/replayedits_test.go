@@ -48,7 +48,7 @@ func TestReplayStopsAtEdits(t *testing.T) {
 		"a shared function":      {feed: &stored.Feed{}, source: stored.EditTimes{FunctionMS: 5}, gap: gapFunction, start: 5},
 		"the receiving function": {feed: &stored.Feed{}, sink: stored.EditTimes{FunctionMS: 5}},
 		"an unrecorded edit":     {feed: &stored.Feed{UnrecordedMS: 5}, gap: gapUnrecorded, start: 5},
-		"a later target":         {feed: &stored.Feed{JoinedMS: 4, SelectionMS: 4, UnrecordedMS: 4}, gap: gapJoined, start: 4},
+		"a later target":         {feed: &stored.Feed{JoinedMS: 4, UnrecordedMS: 4}, gap: gapJoined, start: 4},
 	} {
 		p := fixture.Healing(t, strings.Replace(fixture.HidingFile, "name: h", "name: h, origins: [log, load]", 1))
 		d, err := definition.Define(p.Spec)
