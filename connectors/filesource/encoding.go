@@ -157,8 +157,9 @@ func (d decoder) row(text []byte) ([]byte, error) {
 			return text, nil
 		}
 		_, at, _ := encoding.UTF8Validator.Transform(make([]byte, len(text)), text, true)
-		return nil, configdef.Errorf("byte 0x%X at position %d is not valid UTF-8: set %s to the file's encoding, such "+
-			"as windows-1252 or gb18030, or save the whole file as UTF-8", text[at], at+1, configdef.Ref(Encoding))
+		return nil, configdef.Errorf("byte 0x%X at position %d is not valid UTF-8: save the whole file as UTF-8, or "+
+			"set %s to its encoding, such as windows-1252 or gb18030. That setting also applies to the source's "+
+			"UTF-8 files, unless they have a byte order mark", text[at], at+1, configdef.Ref(Encoding))
 	}
 	// The decoders replace invalid bytes without an error.
 	if at := bytes.Index(text, []byte("\uFFFD")); at >= 0 {

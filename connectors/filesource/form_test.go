@@ -184,7 +184,7 @@ func TestInDoubt(t *testing.T) {
 	for name, c := range map[string]struct{ text, says string }{
 		"a code page": {
 			encoded(t, charmap.Windows1252, people),
-			`line 2: byte 0xF6 at position 8 is not valid UTF-8: set file.encoding`,
+			`line 2: byte 0xF6 at position 8 is not valid UTF-8: save the whole file as UTF-8, or set file.encoding`,
 		},
 		"two separators": {"day;price, EUR\n01.01.;12,50\n02.01.;13,50\n", `',' or ';'`},
 		"no header":      {rows, `a number or date instead of a column name: if the file has no header, set csv.columns`},

@@ -42,7 +42,7 @@ func (c *corrector) run(ctx context.Context, _ *supervisor.Supervisor, o status.
 			Severity: api.SeverityWarning, Code: string(connectors.CodeAnswersDiffer), Part: waiting.Target,
 			Message: "The target's " + waiting.Key + `: "false" gives wrong results, and Millrace cannot remove it yet: ` +
 				configdef.PipelineText(err),
-			Fix: "Remove that cause, and Millrace tries again. Or apply the file without the key.",
+			Fix: "Millrace tries again. To correct the target now, apply the file without that key.",
 		})
 	}
 	w.board.SetWarnings(live.CorrectionChore, warnings)
