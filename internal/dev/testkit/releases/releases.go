@@ -38,7 +38,8 @@ func Commit(t *testing.T, version string) string {
 // build takes minutes.
 func Program(t *testing.T, version string) string {
 	t.Helper()
-	program := filepath.Join(cmp.Or(os.Getenv("MILLRACE_CACHE"), t.TempDir()), "millrace-"+version)
+	// A node takes each millrace-* beside its program for a connector, so each release has a folder.
+	program := filepath.Join(cmp.Or(os.Getenv("MILLRACE_CACHE"), t.TempDir()), "program-"+version, "millrace")
 	if _, err := os.Stat(program); err != nil {
 		run(t, `git archive "$2" | tar -xC "$3"
 			cd "$3"
