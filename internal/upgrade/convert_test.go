@@ -224,7 +224,7 @@ func TestCorrectionSavesRows(t *testing.T) {
 		t.Fatal(err)
 	}
 	requests := c.Next.End("source").Config[connectors.ReloadRequestsKey]
-	if !strings.Contains(requests, `"removal":"few"`) || strings.Contains(requests, "planned") {
+	if !strings.Contains(requests, `"for":"p.target.`) || strings.Contains(requests, "planned") {
 		t.Errorf("the source gets the requests %s", requests)
 	}
 }

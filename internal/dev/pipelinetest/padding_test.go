@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -168,6 +169,13 @@ func TestPaddedCopyOfRelease(t *testing.T) {
 	})
 	execute(t, source.db, paddedAfter)
 	expect(keys, "a.", "d.")
+	testkit.Eventually(t, *waitLimit, "the saved rows with their padded keys", func() error {
+		status, err := api.NewClient(n.REST).PipelineStatus(t.Context(), "shop")
+		if err == nil && !slices.ContainsFunc(status.SavedRows, func(s api.SavedRows) bool { return s.Rows > 0 }) {
+			return fmt.Errorf("it has %+v", status.SavedRows)
+		}
+		return err
+	})
 	n.awaitStatus("shop", "DROP VIEW `line__current`")
 	expect(noKey, "0")
 	expect("DROP VIEW line__current")

@@ -196,10 +196,10 @@ func (c *Change) requestLoads(l *expansion.Layout) {
 // Request adds a request to each source.
 func (c *Change) Request(l *expansion.Layout, r connectors.ReloadRequest) {
 	// The plan shows the effects of new steps, but not the rows missing from a new source.
-	if c.isAutomatic || c.Stranded != "" || c.HasOtherSources() {
+	if c.Stranded != "" || c.HasOtherSources() {
 		r.Removal = connectors.RemoveFew
 	} else {
-		r.Planned = !c.IsUsersReload
+		r.Planned = !c.IsUsersReload && !c.isAutomatic
 	}
 	for _, name := range c.SourceNames() {
 		l.Request(name, r)

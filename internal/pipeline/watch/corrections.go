@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -34,7 +35,7 @@ func (c *corrector) run(ctx context.Context, _ *supervisor.Supervisor, o status.
 		return
 	}
 	var warnings []api.PipelineProblem
-	if err := w.service.Correct(ctx, w.name); err != nil && ctx.Err() == nil {
+	if err := c.correct(ctx); err != nil && ctx.Err() == nil {
 		c.retryAt = time.Now().Add(rollout.FinishRetry.Delay(c.failures))
 		c.failures++
 		waiting := o.Corrections[0]
@@ -46,4 +47,13 @@ func (c *corrector) run(ctx context.Context, _ *supervisor.Supervisor, o status.
 		})
 	}
 	w.board.SetWarnings(live.CorrectionChore, warnings)
+}
+
+// correct waits until no copy is known to have rows that its source lacks. The reload of a correction
+// can change every key, so it has no limit on its deletes. It saves the rows that it replaces (I10).
+func (c *corrector) correct(ctx context.Context) error {
+	if len(c.watcher.board.States()) > 0 {
+		return errors.New("a copy differs from its source, or keeps rows")
+	}
+	return c.watcher.service.Correct(ctx, c.watcher.name)
 }
