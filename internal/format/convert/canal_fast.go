@@ -3,7 +3,6 @@ package convert
 import (
 	"bytes"
 	"encoding/json"
-	"encoding/json/jsontext"
 	"strconv"
 
 	"github.com/millrace/millrace/connectors/record"
@@ -196,7 +195,7 @@ func (d *Decoder) otherDatum(c *record.Column, raw []byte) (record.Datum, bool) 
 	}
 	switch c.Family {
 	case record.FamilyUnknown, record.FamilyChar, record.FamilyVarchar, record.FamilyText, record.FamilyJSON:
-		if text, err := jsontext.AppendUnquote(make([]byte, 0, len(raw)), raw); err == nil {
+		if text, ok := unquote(raw); ok {
 			return record.Text(text), true
 		}
 	default:

@@ -18,6 +18,46 @@ func plainString(raw []byte) ([]byte, bool) {
 	return raw[1 : len(raw)-1], true
 }
 
+// unquote returns the text of a JSON string with simple escapes, and false for any other value. Each
+// value of a JSON column passes here. With jsontext.AppendUnquote, decoding a Canal message with one
+// such column takes 2% more instructions.
+func unquote(raw []byte) ([]byte, bool) {
+	if len(raw) < 2 || raw[0] != '"' || raw[len(raw)-1] != '"' || !utf8.Valid(raw) {
+		return nil, false
+	}
+	raw = raw[1 : len(raw)-1]
+	out := make([]byte, 0, len(raw))
+	for i := 0; i < len(raw); i++ {
+		c := raw[i]
+		if c < ' ' || c == '"' {
+			return nil, false
+		}
+		if c == '\\' {
+			if i++; i == len(raw) {
+				return nil, false
+			}
+			switch raw[i] {
+			case '"', '\\', '/':
+				c = raw[i]
+			case 'n':
+				c = '\n'
+			case 't':
+				c = '\t'
+			case 'r':
+				c = '\r'
+			case 'b':
+				c = '\b'
+			case 'f':
+				c = '\f'
+			default:
+				return nil, false
+			}
+		}
+		out = append(out, c)
+	}
+	return out, true
+}
+
 // flatObject reads an object of integers and plain strings, as keys of records are; false: it is something else.
 func flatObject(b []byte) (map[string]any, bool) {
 	out := make(map[string]any, 1)
