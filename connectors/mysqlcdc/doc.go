@@ -13,8 +13,9 @@
 //
 // The snapshot (connectors/internal/cdc/snapshot) takes no lock. The stream runs from before it. A chunk (rows by primary key) is registered with the stream,
 // read once all that the stream has emitted is visible, and emitted when the stream has passed the log's end of after the
-// read, without the rows that the stream touched meanwhile (I4). Each chunk carries its progress. A table without a primary
-// key is locked for a moment and read while the stream stands still; killed in the middle, it is read again.
+// read, with the changes that have come meanwhile (I4). Each chunk carries its progress. A table
+// without a primary key is locked for a moment and read while the stream stands still; killed in
+// the middle, it is read again.
 //
 // An UPDATE that changes the primary key is emitted as a delete of the old key and a create of the new one.
 //

@@ -354,12 +354,12 @@ func (s *stream) emitRow(sh *shape, op record.Op, first, second record.Row, src 
 	switch op {
 	case record.OpCreate:
 		if !set.SkipCreate {
-			s.snap.TouchPart(sh.id, t, first)
+			s.snap.Touch(sh.id, op, t, first)
 			s.placeInTxn(sh, src)
 			s.batch.Add(sh.topic, t, record.OpCreate, nil, first, src)
 		}
 	case record.OpDelete:
-		s.snap.Touch(sh.id, t, first)
+		s.snap.Touch(sh.id, record.OpDelete, t, first)
 		if !set.SkipDelete {
 			s.placeInTxn(sh, src)
 			set.AddDelete(s.batch, sh.topic, t, first, src, nil)
@@ -369,9 +369,9 @@ func (s *stream) emitRow(sh *shape, op record.Op, first, second record.Row, src 
 			return // without Touch: only the snapshot tells of the row
 		}
 		if keyChanged(t.Key, first, second) {
-			s.snap.Touch(sh.id, t, first)
+			s.snap.Touch(sh.id, record.OpDelete, t, first)
 		}
-		s.snap.TouchPart(sh.id, t, second)
+		s.snap.Touch(sh.id, op, t, second)
 		if !set.Shape.UpdateKeys && keyChanged(t.RecordKey(), first, second) {
 			set.AddMove(s.batch, sh.topic, t, first, second, src, func() { s.placeInTxn(sh, src) })
 			return

@@ -15,15 +15,17 @@
 //
 // The snapshot (connectors/internal/cdc/snapshot) takes no lock. A chunk (rows by key, or by ctid:
 // storage.go) is registered with the stream, read once all transactions that the stream has
-// emitted are visible to its snapshot, and emitted when the stream has passed the log's end of after the read, without the rows that the
-// stream touched meanwhile (I4). Each chunk carries its progress. A table without a key is read as of the consistent point of a temporary
-// slot, while the stream stands still there; killed in the middle, it is read again.
+// emitted are visible to its snapshot, and emitted when the stream has passed the log's end of
+// after the read, with the changes that have come meanwhile (I4). Each chunk carries its progress.
+// A table without a key is read as of the consistent point of a temporary slot, while the stream
+// stands still there; killed in the middle, it is read again.
 //
 // A transaction is decoded by the server and handed on row by row: nothing but one row has to fit into memory (I8).
 //
 // An UPDATE that changes the key is emitted as a delete of the old key and a create of the new one. A big value that did not change is not
 // in the log (TOAST): its column is absent, unless REPLICA IDENTITY FULL has the old row logged. While the table is being read it is taken from there (fill.go), since
-// the reader leaves out rows that the stream has touched. With slot.copy the stream reads a temporary copy of the slot, for comparisons (migrate --shadow).
+// a target may not have the row yet. With slot.copy the stream reads a temporary copy of the slot,
+// for comparisons (migrate --shadow).
 //
 // The log has no DDL. Two more goroutines survey the catalog (watch.go). compare.go decides what has changed since the
 // stored state (known.go), apply.go acts on it, and checks.go reports what cannot be repaired.

@@ -150,12 +150,12 @@ func (s *stream) emitRow(sh *shape, op record.Op, before, after record.Row, src 
 	switch op {
 	case record.OpCreate:
 		if !set.SkipCreate {
-			s.snap.Touch(sh.id, t, after)
+			s.snap.Touch(sh.id, op, t, after)
 			s.placeInTxn(sh, src)
 			s.batch.Add(sh.topic, t, record.OpCreate, nil, after, src)
 		}
 	case record.OpDelete:
-		s.snap.Touch(sh.id, t, before)
+		s.snap.Touch(sh.id, op, t, before)
 		if !set.SkipDelete {
 			s.placeInTxn(sh, src)
 			set.AddDelete(s.batch, sh.topic, t, before, src, nil)
@@ -164,9 +164,9 @@ func (s *stream) emitRow(sh *shape, op record.Op, before, after record.Row, src 
 		if set.SkipUpdate || set.Shape.SkipUnchanged && same(before, after) {
 			return // without Touch: only the snapshot tells of the row
 		}
-		s.snap.Touch(sh.id, t, after)
+		s.snap.Touch(sh.id, op, t, after)
 		if keyChanged(t.Key, before, after) {
-			s.snap.Touch(sh.id, t, before)
+			s.snap.Touch(sh.id, record.OpDelete, t, before)
 		}
 		if !set.Shape.UpdateKeys && keyChanged(t.RecordKey(), before, after) {
 			set.AddMove(s.batch, sh.topic, t, before, after, src, func() { s.placeInTxn(sh, src) })

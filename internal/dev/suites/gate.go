@@ -54,7 +54,8 @@ var gate = []suite{
 			"internal/dev/sim": all, "internal/dev/archtest": all, "internal/dev/suites": all,
 			"internal/pipeline/control": all, "internal/function/dispatch": all,
 			"connectors/internal/cdc/snapshot": all, "connectors/sqlsink/internal/schedule": all,
-			"connectors/internal/follow": "TestSimulation TestSimulationNeedsGateAndDoubts",
+			"connectors/internal/cdc/window": all,
+			"connectors/internal/follow":     "TestSimulation TestSimulationNeedsGateAndDoubts",
 		},
 	},
 	{

@@ -52,8 +52,9 @@ func hasKey(m stored.Member, name string) (has bool) {
 	return has
 }
 
-// publishesLoads reports whether a target of events gets loaded rows. It must get each row as such, but
-// in storage order a row that moves may arrive only with its update, which the target can filter out.
+// publishesLoads reports whether a target of events gets loaded rows. In storage order, a row that
+// is updated during the load can be loaded twice. A copy writes by key, but a receiver would get
+// two events.
 func publishesLoads(p *stored.Pipeline) bool {
 	d, err := definition.Define(p.Spec)
 	return err != nil || slices.ContainsFunc(d.Targets, func(t definition.Target) bool {

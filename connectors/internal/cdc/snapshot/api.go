@@ -36,19 +36,12 @@ func (n *Snapshot[K, P, T]) Reading(id K) bool { return n != nil && n.loads.Read
 // them. Called on the stream's goroutine.
 func (n *Snapshot[K, P, T]) Withholds(id K) bool { return n != nil && n.loads.Withholds(id) }
 
-// Touch notes that the stream emits a change of a row: a chunk that is under way must not emit an
-// older state after it (I4).
-func (n *Snapshot[K, P, T]) Touch(id K, t *record.Table, row record.Row) {
+// Touch notes that the stream emits an insert, update or delete. row is the new row as far as the
+// log has it, or the old row of a delete. An update of the key is also a delete of the old key. A
+// chunk that is under way must not emit an older state after the change (I4); see package window.
+func (n *Snapshot[K, P, T]) Touch(id K, op record.Op, t *record.Table, row record.Row) {
 	if n != nil {
-		n.inFlight.Touch(id, t, row)
-	}
-}
-
-// TouchPart is Touch for what a row is now, as far as the log tells. Where columns are absent,
-// nobody else may have them: the chunk's row is emitted, with the newer values in it.
-func (n *Snapshot[K, P, T]) TouchPart(id K, t *record.Table, row record.Row) {
-	if n != nil {
-		n.inFlight.TouchPart(id, t, row)
+		n.inFlight.Touch(id, op, t, row)
 	}
 }
 

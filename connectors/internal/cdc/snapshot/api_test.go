@@ -9,8 +9,7 @@ import (
 // A stream that only previews or surveys has no snapshot.
 func TestNilSnapshotDoesNothing(t *testing.T) {
 	var n *Snapshot[name, place, name]
-	n.Touch("d.a", nil, nil)
-	n.TouchPart("d.a", nil, nil)
+	n.Touch("d.a", 0, nil, nil)
 	n.Told("d.a")
 	n.Altered("d.a")
 	n.Truncated("d.a", true)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/internal/cdc/window"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -202,7 +203,7 @@ func reference(t *record.Table, row record.Row, columns []string) (key string, k
 		}
 		part.Key = append(part.Key, at)
 	}
-	return string(appendKey(nil, &part, row)), true
+	return string(window.AppendKey(nil, &part, row)), true
 }
 
 // orphan notes that a cascade has changed the rows with a reference, which the chunk may have read before.

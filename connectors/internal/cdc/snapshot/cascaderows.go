@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/rowstate"
+	"github.com/millrace/millrace/connectors/internal/cdc/window"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -172,7 +173,7 @@ func (n *cascadeFollower[K, P]) missUnread(id K, by *Cascade, search *rowstate.S
 		all.Key[i] = i
 	}
 	for _, w := range n.inFlight.windowsOf(id) {
-		w.orphan(by, string(appendKey(nil, &all, old)))
+		w.orphan(by, string(window.AppendKey(nil, &all, old)))
 		w.spoiled = w.spoiled || search.Collates()
 	}
 	changed := func(column string) bool { return slices.Contains(by.Key.Columns, column) }
@@ -213,8 +214,9 @@ func (r *cascadeRun[K, P]) changePage(
 }
 
 func (r *cascadeRun[K, P]) isOnPath(c *rowChange[K]) bool {
+	key := window.AppendKey(nil, c.shape, c.before)
 	return slices.ContainsFunc(r.path, func(p rowChange[K]) bool {
-		return p.id == c.id && bytes.Equal(appendKey(nil, p.shape, p.before), appendKey(nil, c.shape, c.before))
+		return p.id == c.id && bytes.Equal(window.AppendKey(nil, p.shape, p.before), key)
 	})
 }
 
@@ -232,7 +234,7 @@ func (r *cascadeRun[K, P]) read(
 	}
 	present = make(map[string]record.Row, len(rows))
 	for _, row := range rows {
-		present[string(appendKey(nil, c.shape, row))] = row
+		present[string(window.AppendKey(nil, c.shape, row))] = row
 	}
 	return present, true, err
 }
@@ -250,19 +252,19 @@ func (r *cascadeRun[K, P]) write(ctx context.Context, c rowChange[K], present ma
 	if c.after == nil {
 		return r.writer.WriteChild(ctx, c.id, c.before, nil)
 	}
-	key := appendKey(nil, c.shape, c.after)
+	key := window.AppendKey(nil, c.shape, c.after)
 	if row := present[string(key)]; row != nil {
 		before, after := slices.Clone(row), slices.Clone(row)
-		renew(before, c.before)
-		renew(after, c.after)
+		window.Overlay(before, c.before)
+		window.Overlay(after, c.after)
 		return r.writer.WriteChild(ctx, c.id, before, after)
 	}
 	// A later change has deleted the row or changed its key. The sinks get the row's final state
 	// from that change.
 	n.cascadeMarks.markTable(c.id)
 	references := n.references.followReferences(n.announcer.Batch())
-	n.inFlight.Touch(c.id, c.shape, c.after)
-	if bytes.Equal(key, appendKey(nil, c.shape, c.before)) {
+	n.inFlight.Touch(c.id, record.OpDelete, c.shape, c.after)
+	if bytes.Equal(key, window.AppendKey(nil, c.shape, c.before)) {
 		references.Change(c.shape, c.before, c.after)
 		return nil
 	}

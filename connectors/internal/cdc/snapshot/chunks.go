@@ -1,14 +1,13 @@
 package snapshot
 
 import (
-	"bytes"
-	"encoding/binary"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/internal/cdc/window"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -16,6 +15,7 @@ import (
 // row that the log has overtaken (I4). It belongs to the stream's goroutine.
 type openChunks[K Name, P Place[P]] struct {
 	log     Log[K, P]
+	loads   *loadProgress[K]
 	empties *emptyTables[K]
 
 	// windows are the chunks that are being read, or wait for the stream.
@@ -23,10 +23,19 @@ type openChunks[K Name, P Place[P]] struct {
 	passes  map[K]*pass
 	// epochs grow when a description or a reload discards the chunks of a table.
 	epochs map[K]uint64
+	// changed has the shapes of the changes in the stream's batch whose tables are being read.
+	// hasParts means that some of these changes lacked values.
+	changed  map[*record.Table]K
+	hasParts bool
 }
 
 // openWindow starts noting changes for a chunk. It must precede the chunk's read.
-func (n *openChunks[K, P]) openWindow(c *chunk[K, P]) { n.windows[c.id] = append(n.windows[c.id], c) }
+func (n *openChunks[K, P]) openWindow(c *chunk[K, P]) {
+	n.windows[c.id] = append(n.windows[c.id], c)
+	if c.pass != nil {
+		c.pass.hasBegun, c.pass.order = true, c.order
+	}
+}
 
 // windowsOf returns the chunks of a table that note its changes.
 func (n *openChunks[K, P]) windowsOf(id K) []*chunk[K, P] { return n.windows[id] }
@@ -46,6 +55,14 @@ func (n *openChunks[K, P]) beginPass(id K, p *pass) { n.passes[id] = p }
 
 func (n *openChunks[K, P]) isCurrentPass(id K, p *pass) bool { return n.passes[id] == p }
 
+// begunPass returns the current pass over a table if it has registered a chunk, or else nil.
+func (n *openChunks[K, P]) begunPass(id K) *pass {
+	if p := n.passes[id]; p != nil && p.hasBegun {
+		return p
+	}
+	return nil
+}
+
 func (n *openChunks[K, P]) dropPass(id K) { delete(n.passes, id) }
 
 // epoch grows whenever the chunks of a table must be discarded.
@@ -57,36 +74,44 @@ func (n *openChunks[K, P]) epoch(id K) uint64 {
 func (n *openChunks[K, P]) raiseEpoch(id K) { n.epochs[id]++ }
 
 // Touch implements Snapshot.Touch.
-func (n *openChunks[K, P]) Touch(id K, t *record.Table, row record.Row) {
+func (n *openChunks[K, P]) Touch(id K, op record.Op, t *record.Table, row record.Row) {
 	n.empties.forgetEmpty(id)
-	if len(n.windows) == 0 {
+	hasWindows := len(n.windows) > 0 && len(n.windows[id]) > 0
+	if !hasWindows && !n.loads.Reading(id) {
 		return
 	}
-	if ws := n.windows[id]; len(ws) > 0 {
-		key := string(appendKey(nil, t, row))
-		for _, w := range ws {
-			w.touch(key, nil)
-		}
+	n.changed[t] = id
+	if hasWindows {
+		n.hasParts = n.hasParts || op != record.OpDelete && !window.IsWhole(row)
+		n.addChange(id, window.ChangeOf(op, t, row))
 	}
 }
 
-// TouchPart implements Snapshot.TouchPart.
-func (n *openChunks[K, P]) TouchPart(id K, t *record.Table, row record.Row) {
-	n.empties.forgetEmpty(id)
-	if len(n.windows[id]) == 0 {
-		return
+func (n *openChunks[K, P]) addChange(id K, change window.Change) {
+	for _, c := range n.windows[id] {
+		c.addChange(change)
 	}
-	if !slices.ContainsFunc(row, func(d record.Datum) bool { return d.Kind == record.KindAbsent }) {
-		n.Touch(id, t, row)
-		return
+}
+
+// endBatch passes the values that the source has looked up for a batch to the chunks, and returns
+// openChunks.changed. A generated column in a chunk may be older than the columns that it depends
+// on.
+func (n *openChunks[K, P]) endBatch(b *cdc.Batch) map[*record.Table]K {
+	changed := n.changed
+	if len(changed) == 0 {
+		return nil
 	}
-	key, kept := string(appendKey(nil, t, row)), slices.Clone(row)
-	for i := range kept {
-		kept[i].B = bytes.Clone(kept[i].B) // the batch goes its way
+	for i := 0; n.hasParts && i < len(b.Records); i++ {
+		event, _ := b.Records[i].Value.(*record.ChangeEvent)
+		if event == nil || event.Op != record.OpUpdate && event.Op != record.OpCreate {
+			continue
+		}
+		if id, isRead := changed[event.Table]; isRead {
+			n.addChange(id, window.ChangeOf(event.Op, event.Table, event.After))
+		}
 	}
-	for _, w := range n.windows[id] {
-		w.touch(key, kept)
-	}
+	n.changed, n.hasParts = map[*record.Table]K{}, false
+	return changed
 }
 
 // pass is one attempt at reading a table; next is the number of the chunk that is to be emitted
@@ -96,6 +121,11 @@ type pass struct {
 	topic   string       // empty: the table was not found
 	reloads *Description // nil: the pass ends no reload
 	began   time.Time
+	// hasBegun is set with the first chunk, and order is that chunk's.
+	hasBegun bool
+	order    string
+	// moved has keys of the rows that movedRows has added.
+	moved map[string]bool
 }
 
 // chunk is a part of a table that was read, from its registration until it is emitted.
@@ -105,25 +135,21 @@ type chunk[K Name, P any] struct {
 	seq   int
 	epoch uint64
 	batch *cdc.Batch
-	// touched has the keys of all rows that have changed since, each with what is known of it where
-	// the log did not tell the whole row. When they get too many (touchedMost, toldMost), left
-	// takes their place, with the chunk's own rows that are still to be emitted; where the chunk is
-	// not read yet, it is spoiled instead.
-	touched, left map[string]record.Row
-	told          int         // bytes of the rows in touched
-	read          atomic.Bool // the batch has all rows, and the reader leaves it alone
-	spoiled       bool
-	orphans       map[*Cascade]map[string]bool
-	at            P // the log's end after it was read
-	after         []string
-	order         string
-	cut           bool // it has grown too big: what is behind after follows under the same number
-	last          bool
-	onDemand      bool
-	silent        bool    // its rows go only into the state
-	extra         int     // records that are no rows
-	gap           bool    // it begins the table's first gap
-	remote        *remote // nil: its rows are in batch
+	// changes are those of the table since the chunk's registration.
+	changes  window.Window
+	read     atomic.Bool // the batch has all rows, and the reader leaves it alone
+	spoiled  bool        // it must be read again
+	orphans  map[*Cascade]map[string]bool
+	at       P // the log's end after it was read
+	after    []string
+	order    string
+	cut      bool // it has grown too big: what is behind after follows under the same number
+	last     bool
+	onDemand bool
+	silent   bool    // its rows go only into the state
+	extra    int     // records that are no rows
+	gap      bool    // it begins the table's first gap
+	remote   *remote // nil: its rows are in batch
 	// ticket is nil if the chunk has no rows.
 	ticket connectors.LoadTicket
 	// result receives true when the chunk is emitted, and false if it must be read again, because
@@ -131,97 +157,38 @@ type chunk[K Name, P any] struct {
 	result chan bool
 }
 
-// touchedMost is how many changed rows a chunk remembers, and toldMost how many bytes of them (I8).
+// touchedMost and touchedBytesMost limit the changes of other rows that a chunk remembers (I8).
 const (
-	touchedMost = 100_000
-	toldMost    = 4 * ChunkBytes
+	touchedMost      = 100_000
+	touchedBytesMost = 4 * ChunkBytes
 )
 
-// touch notes a change of a row. told is what the row is now, where columns are absent; nil: the
-// chunk's row is not wanted any more.
-func (c *chunk[K, P]) touch(key string, told record.Row) {
-	switch {
-	case c.spoiled:
-	case c.left != nil:
-		if row, ok := c.left[key]; ok && !renew(row, told) {
-			delete(c.left, key)
-		}
-	default:
-		if old, ok := c.touched[key]; !ok {
-			c.touched[key] = slices.Clone(told)
-		} else if !renew(old, told) {
-			c.touched[key] = nil
-		}
-		c.told += len(told) * cdc.DatumBytes
-		for i := range told {
-			c.told += len(told[i].B)
-		}
-		if len(c.touched) < touchedMost && c.told < toldMost {
-			return
-		}
-		c.spoiled = !c.read.Load()
-		if !c.spoiled {
-			c.dropTouched()
-			c.left = map[string]record.Row{}
-			for _, r := range c.batch.Records {
-				if ev := r.Value.(*record.ChangeEvent); ev.Op == record.OpRead {
-					c.left[string(appendKey(nil, ev.Table, ev.After))] = ev.After
-				}
-			}
-		}
-		c.touched = nil
-	}
-}
-
-// renew puts the values that are told into a row. It reports false where there are none, or where
-// they are another shape's.
-func renew(row, told record.Row) bool {
-	if told == nil || len(row) != len(told) {
-		return false
-	}
-	for i, d := range told {
-		if d.Kind != record.KindAbsent {
-			row[i] = d
-		}
-	}
-	return true
-}
-
-// dropTouched takes the rows out of the chunk that have changed since it was read, or makes them as
-// new: what the stream has emitted of them is newer.
-func (c *chunk[K, P]) dropTouched() {
-	if len(c.touched) == 0 && c.left == nil {
+// addChange notes a change of the chunk's table. Beyond the limits, the chunk remembers only the
+// changes of its own rows. If it does not know these yet, it is spoiled.
+func (c *chunk[K, P]) addChange(change window.Change) {
+	if c.spoiled {
 		return
 	}
-	var key []byte
-	c.batch.Records = slices.DeleteFunc(c.batch.Records, func(r record.Record) bool {
-		ev := r.Value.(*record.ChangeEvent)
-		if ev.Op != record.OpRead {
-			return false
-		}
-		key = appendKey(key[:0], ev.Table, ev.After)
-		if c.left != nil {
-			_, ok := c.left[string(key)]
-			return !ok
-		}
-		told, hit := c.touched[string(key)]
-		return hit && !renew(ev.After, told)
-	})
+	c.changes.Add(change)
+	switch {
+	case !c.changes.Exceeds(touchedMost, touchedBytesMost):
+	case c.read.Load():
+		c.changes.Narrow(c.batch.Records)
+	default:
+		c.changes, c.spoiled = window.Window{}, true
+	}
 }
 
-func appendKey(out []byte, t *record.Table, row record.Row) []byte {
-	for _, k := range t.Key {
-		d := row[k]
-		out = append(out, byte(d.Kind))
-		switch d.Kind {
-		case record.KindText, record.KindBytes:
-			out = binary.AppendUvarint(out, uint64(len(d.B)))
-			out = append(out, d.B...)
-		default:
-			out = binary.BigEndian.AppendUint64(out, d.Uint())
-		}
+// catchUp brings the chunk's rows up to date with the stream, or spoils the chunk.
+func (c *chunk[K, P]) catchUp() {
+	if c.spoiled {
+		return
 	}
-	return out
+	records, ok := c.changes.Apply(c.batch.Records)
+	c.batch.Records = records
+	// An update may have given a row to the parent whose cascade has followed, so this check comes
+	// last.
+	c.spoiled = !ok || c.hasOrphans()
 }
 
 // ends reports whether the chunk completes its table.

@@ -2,14 +2,14 @@ package snapshot
 
 import "testing"
 
-func TestChunkLosesRowsThatChangeInItsWindow(t *testing.T) {
+func TestChunkLosesRowsThatAreDeletedInItsWindow(t *testing.T) {
 	r := newRig(t, Begin(false))
 	touch(r.snap, "d.a", 1, 1)
 	c := r.openChunk(1, 2, 3)
 	touch(r.snap, "d.a", 2, 1)
 	r.snap.inFlight.closeWindow(c)
 	touch(r.snap, "d.a", 3, 1)
-	c.dropTouched()
+	c.catchUp()
 	r.batch = c.batch
 	r.expect("1", "3")
 }

@@ -2,11 +2,14 @@
 // for every database with a log; Conn is what a database has of its own.
 //
 //	readers:  Bound ──► spans of the key ──► See, Rows ──► chunk ──┐ End: the log's end after it was read
-//	stream:   changes ──► Touch ──► batches ──────────────────────┴─► Emit: when the stream has passed that end, less the rows that were touched (I4)
+//	stream:   changes ──► Touch ──► batches ──────────────────────┴─► Emit: behind that end (I4)
 //
-// A chunk is registered before it is read, when all that the stream has emitted shows to the reader. From then on the stream notes the rows that it emits changes of; they are left out of
-// the chunk, or emitted with the newer values where the log does not tell whole rows. Where very many change, only the chunk's own are noted any more, or it is read again. So no row goes back to an older state, nothing is locked, and a restart goes on behind the last chunk that was emitted (Stored). The rows of a table without a key can't be
-// told apart: the stream drops the table's changes up to the place of its read, stands still there, and lets the rows through (at least once).
+// A chunk is registered before it is read, when the reader can see all that the stream has emitted.
+// From then on it collects the table's changes, which package window applies to its rows. So each
+// row is loaded, no row goes back to an older state, and nothing is locked. A restart continues
+// behind the last emitted chunk (Stored). The rows of a table without a key cannot be told apart:
+// the stream drops the table's changes up to the place of its read, stops there, and passes the
+// rows (at least once).
 //
 // With table events, directory.go stores what the sinks know of each table. Descriptions come from
 // the log, before a row of another shape (describe.go), or from the catalog (announceloop.go). IDs

@@ -94,12 +94,13 @@ func (n *chunkEmitter[K, P]) Waits() bool {
 }
 
 func (n *chunkEmitter[K, P]) emit(ctx context.Context, c *chunk[K, P]) error {
+	err := n.log.Flush(ctx, false) // it can request a reload, and complete the chunk's changes
 	n.inFlight.closeWindow(c)
-	if err := n.log.Flush(ctx, false); err != nil { // it can request a reload
+	if err != nil {
 		c.result <- false
 		return err
 	}
-	c.spoiled = c.spoiled || c.hasOrphans()
+	c.catchUp()
 	was := n.loads.of(c.id)
 	if c.epoch != n.inFlight.epoch(c.id) || c.spoiled || c.onDemand && n.loads.request(c.id) == nil ||
 		c.ends() && len(was.Gaps) > 0 || c.gap && len(was.Gaps) == 0 || c.remote != nil && !n.grants.grant(c) {
@@ -107,12 +108,12 @@ func (n *chunkEmitter[K, P]) emit(ctx context.Context, c *chunk[K, P]) error {
 		c.result <- false
 		return nil
 	}
-	if c.ends() && c.pass.topic != "" && len(c.batch.Records) == c.extra && len(c.touched) == 0 && len(was.After) == 0 {
+	hasRows := len(c.batch.Records) > c.extra || c.changes.Len() > 0 || len(was.After) > 0
+	if c.ends() && c.pass.topic != "" && !hasRows {
 		n.empties.noteEmpty(c.id, c.pass.topic)
 	} else {
 		n.empties.forgetEmpty(c.id)
 	}
-	c.dropTouched()
 	n.loads.countChunk(len(c.batch.Records) - c.extra)
 	n.loads.noteOrigin(c.id, c.batch, c.ends() && c.pass.topic != "")
 	n.loads.advance(c.id, c.progress(was))

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"encoding/base64"
 	"fmt"
 	"regexp"
 	"slices"
@@ -17,6 +18,8 @@ type Gap struct {
 	Lo, Hi []string
 	Task   int
 	Ticket string
+	// Only is set if the helper has written all rows except those whose keys have these digests.
+	Only []byte
 }
 
 // without returns the progress after a ticket was written. Offsets share the old gaps, so these do not change.
@@ -31,9 +34,13 @@ const gapsField = "snapshot_gaps"
 func encodeGaps(gaps []Gap) []any {
 	out := make([]any, len(gaps))
 	for i, g := range gaps {
-		out[i] = map[string]any{
+		fields := map[string]any{
 			"after": literals(g.Lo), "through": literals(g.Hi), "task": strconv.Itoa(g.Task), "ticket": g.Ticket,
 		}
+		if len(g.Only) > 0 {
+			fields["only"] = base64.StdEncoding.EncodeToString(g.Only)
+		}
+		out[i] = fields
 	}
 	return out
 }
@@ -50,6 +57,10 @@ func decodeGaps(literal *regexp.Regexp, table string, stored any) (gaps []Gap, e
 			return nil, err
 		}
 		g.Ticket, _ = fields["ticket"].(string)
+		only, _ := fields["only"].(string)
+		if g.Only, err = base64.StdEncoding.DecodeString(only); err != nil {
+			return nil, fmt.Errorf("stored offset: %s of table %s is damaged: %w", gapsField, table, err)
+		}
 		if g.Task, err = strconv.Atoi(fmt.Sprint(fields["task"])); err != nil || len(g.Hi) == 0 {
 			return nil, fmt.Errorf("stored offset: %s of table %s is incomplete", gapsField, table)
 		}
@@ -97,7 +108,20 @@ func awaitOutcome(ctx context.Context, peers connectors.Peers, t ticketPost, dea
 	}
 }
 
-// dropWritten removes the gaps that helpers have written.
+// narrowed returns the progress after a ticket was written without some rows. The gap loses its
+// ticket, because the helper forgets these rows before it forgets the ticket.
+func (p Progress) narrowed(ticket string, leftOut []byte) Progress {
+	p.Gaps = slices.Clone(p.Gaps)
+	for i, g := range p.Gaps {
+		if g.Ticket == ticket {
+			p.Gaps[i].Ticket, p.Gaps[i].Only = "", leftOut
+		}
+	}
+	return p
+}
+
+// dropWritten removes the gaps that helpers have written, or narrows them to the rows that are
+// left.
 func (p *Stored) dropWritten(ctx context.Context, peers connectors.Peers) (err error) {
 	posts := map[int]*post{}
 	drop := func(at Progress) Progress {
@@ -105,7 +129,11 @@ func (p *Stored) dropWritten(ctx context.Context, peers connectors.Peers) (err e
 			if posts[g.Task] == nil && err == nil {
 				posts[g.Task], err = lastPost(ctx, peers, g.Task)
 			}
-			if err == nil && slices.Contains(posts[g.Task].Written, g.Ticket) {
+			switch helper := posts[g.Task]; {
+			case err != nil || !slices.Contains(helper.Written, g.Ticket):
+			case len(helper.LeftOut[g.Ticket]) > 0:
+				at = at.narrowed(g.Ticket, helper.LeftOut[g.Ticket])
+			default:
 				at = at.without(g.Ticket)
 			}
 		}

@@ -3,9 +3,12 @@ package snapshot
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/internal/cdc/window"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 // helperGrants lets helpers write their chunks, and keeps later changes behind these rows. It
@@ -18,6 +21,9 @@ type helperGrants[K Name, P Place[P]] struct {
 	roster *roster
 	// granted are the chunks whose outcome is not in the progress yet.
 	granted []*chunk[K, P]
+	// incomplete are the written chunks whose helpers have left rows out. The next batch has these
+	// rows.
+	incomplete []*chunk[K, P]
 	// sendsChunk is set while a chunk is handed on.
 	sendsChunk bool
 }
@@ -27,9 +33,10 @@ type helperGrants[K Name, P Place[P]] struct {
 func (n *helperGrants[K, P]) grant(k *chunk[K, P]) bool {
 	var skip []byte
 	k.remote.crowded = len(k.orphans) > 0
-	for key, part := range k.touched {
+	for key, change := range k.changes.All() {
 		d := digestKey([]byte(key))
-		skip, k.remote.crowded = append(skip, d[:]...), k.remote.crowded || part != nil
+		_, row := change.Row()
+		skip, k.remote.crowded = append(skip, d[:]...), k.remote.crowded || !window.IsWhole(row)
 	}
 	if k.remote.crowded {
 		return false
@@ -66,6 +73,9 @@ func (n *helperGrants[K, P]) reap() {
 			slices.ContainsFunc(p.Gaps, func(g Gap) bool { return g.Ticket == t.ID }) {
 			n.loads.countRows(k.remote.rows)
 			n.loads.advance(k.id, p.without(t.ID))
+			if len(t.leftOut) > 0 {
+				n.incomplete = append(n.incomplete, k)
+			}
 		}
 		return true
 	})
@@ -102,10 +112,32 @@ func (n *helperGrants[K, P]) meetHelpers(ctx context.Context, b *cdc.Batch) ([]c
 			return nil, err
 		}
 	}
+	// A helper forgets its skipped rows when the post lacks their ticket. So the post is made
+	// first, and the batch gets the rows of all tickets that were closed by then.
 	p := n.roster.nextPost(n.log.Emitted)
+	n.reap()
+	n.prependLeftOut(b)
 	if p == nil {
 		return nil, nil
 	}
 	note, err := p.note(0)
 	return []connectors.Offset{note}, err
+}
+
+// prependLeftOut puts the updated rows that helpers have skipped at the front of a batch. They have
+// the values of their grants, and no change has been sent since.
+func (n *helperGrants[K, P]) prependLeftOut(b *cdc.Batch) {
+	var rows []record.Record
+	for _, k := range n.incomplete {
+		leftOut := digestSet(k.remote.ticket.leftOut)
+		src := &record.Source{TimeMS: time.Now().UnixMilli(), Snapshot: true, Reload: k.remote.isReload}
+		for key, change := range k.changes.All() {
+			if t, row := change.Row(); row != nil && leftOut[digestKey([]byte(key))] {
+				rows = append(rows, loadedRecord(b, k.pass.topic, t, row, src))
+			}
+		}
+	}
+	n.incomplete = nil
+	b.Records = slices.Insert(b.Records, 0, rows...)
+	b.Followed += len(rows) // helpers read no table whose rows the references need
 }

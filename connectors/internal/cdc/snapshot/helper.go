@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -66,7 +67,10 @@ func (h *Helper[K, P, T]) Start(ctx context.Context, t *cdc.Task, tc connectors.
 	if err != nil {
 		return err
 	}
-	h.own = post{Session: rand.Text(), Read: map[string]readPost{}, Written: before.Written}
+	h.own = post{
+		Session: rand.Text(), Read: map[string]readPost{}, Written: before.Written, LeftOut: map[string][]byte{},
+	}
+	maps.Copy(h.own.LeftOut, before.LeftOut)
 	h.tc, h.jobs, h.out, h.posts = tc, map[string]*job{}, make(chan *connectors.Batch, 2), make(chan *post)
 	h.orders, h.results = make(chan *job, ordersMax), make(chan *job)
 	run := []func(context.Context) error{h.run, h.follow}
@@ -156,6 +160,9 @@ func (h *Helper[K, P, T]) obey(ctx context.Context, p *post) error {
 			delete(h.own.Read, id)
 		}
 	}
+	maps.DeleteFunc(h.own.LeftOut, func(id string, _ []byte) bool {
+		return !slices.ContainsFunc(p.Tickets, func(t ticketPost) bool { return t.ID == id })
+	})
 	for _, t := range granted {
 		if err := h.write(ctx, h.jobs[t.ID], t.Skip); err != nil {
 			return err
@@ -166,17 +173,12 @@ func (h *Helper[K, P, T]) obey(ctx context.Context, p *post) error {
 
 // write hands on the rows of a job, except those whose keys have changed.
 func (h *Helper[K, P, T]) write(ctx context.Context, j *job, skip []byte) error {
-	b, changed := j.batch, map[keyDigest]bool{}
-	for size := len(keyDigest{}); len(skip) >= size; skip = skip[size:] {
-		changed[keyDigest(skip)] = true
-	}
-	if len(changed) > 0 {
-		var key []byte
-		b.Records = slices.DeleteFunc(b.Records, func(r record.Record) bool {
-			e, _ := r.Value.(*record.ChangeEvent)
-			key = appendKey(key[:0], e.Table, e.After)
-			return changed[digestKey(key)]
-		})
+	b := j.batch
+	if len(skip) > 0 {
+		var leftOut []byte
+		if b.Records, leftOut = splitByKeys(b.Records, skip, false); len(leftOut) > 0 {
+			h.own.LeftOut[j.id] = leftOut
+		}
 	}
 	if j.order.Reload {
 		markReload(b)

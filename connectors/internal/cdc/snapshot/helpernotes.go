@@ -10,6 +10,8 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc/window"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 // With tasks.max above 1, task 0 follows the log, and the other tasks help it with the initial snapshot. Each task has
@@ -19,6 +21,9 @@ import (
 //	read     the helper has the rows in memory
 //	grant    task 0 has passed the log's end after that read, and names the rows that have changed meanwhile
 //	written  the helper has committed the other rows, in one transaction with this post
+//
+// The helper's post names the rows that it has left out, and task 0 writes them with their newest
+// values. A task 0 that has lost these values in a restart reads the rows again.
 //
 // From the grant until its outcome is known, task 0 writes no change and no event (I4). Its offset has the span as a
 // gap, which it reads itself unless the ticket was written (I3). The outcome is known when the helper reports it, or
@@ -37,6 +42,9 @@ type post struct {
 	Session string              `json:"session,omitempty"`
 	Read    map[string]readPost `json:"read,omitempty"`
 	Written []string            `json:"written,omitempty"`
+	// LeftOut has the digests of the rows that written tickets have skipped, until task 0 has
+	// closed them.
+	LeftOut map[string][]byte `json:"left_out,omitempty"`
 }
 
 // ticketPost is the state of one chunk that a helper reads.
@@ -84,6 +92,31 @@ type keyDigest [12]byte
 func digestKey(key []byte) keyDigest {
 	sum := sha256.Sum256(key)
 	return keyDigest(sum[:len(keyDigest{})])
+}
+
+func digestSet(digests []byte) map[keyDigest]bool {
+	set := map[keyDigest]bool{}
+	for size := len(keyDigest{}); len(digests) >= size; digests = digests[size:] {
+		set[keyDigest(digests)] = true
+	}
+	return set
+}
+
+// splitByKeys keeps either the rows whose keys have one of some digests, or the other rows. found
+// has the digests that belong to a row.
+func splitByKeys(rows []record.Record, digests []byte, keepsFound bool) (kept []record.Record, found []byte) {
+	set := digestSet(digests)
+	var key []byte
+	kept = slices.DeleteFunc(rows, func(r record.Record) bool {
+		e := r.Value.(*record.ChangeEvent)
+		key = window.AppendKey(key[:0], e.Table, e.After)
+		digest := digestKey(key)
+		if set[digest] {
+			found = append(found, digest[:]...)
+		}
+		return set[digest] != keepsFound
+	})
+	return kept, found
 }
 
 // fingerprint is equal for two lookups whose rows look the same.

@@ -76,6 +76,7 @@ type Span struct {
 	limit    int  // how many rows it is meant to have
 	seq      int
 	gap      bool
+	only     []byte // Gap.Only
 	ticket   connectors.LoadTicket
 }
 

@@ -17,7 +17,8 @@ import (
 )
 
 // A repair reads rows by their keys, as one chunk outside any reload. Each delete precedes the read
-// of its key, and a change from the log cancels both. So a key that does not differ does no harm.
+// of its key. A change from the log cancels the delete, and brings the row up to date. So a key
+// that does not differ does no harm.
 
 // repairsMax bounds the requests that wait.
 const repairsMax = 64
@@ -127,7 +128,7 @@ func (n *rowRepairer[K, P, T]) repairChunk(ctx context.Context, c Conn[K, P, T],
 	}
 	defer ticket.Release()
 	r.Keys = r.Keys[:rows]
-	k := &chunk[K, P]{id: l.id, touched: map[string]record.Row{}, batch: cdc.NewBatch(), ticket: ticket}
+	k := &chunk[K, P]{id: l.id, batch: cdc.NewBatch(), ticket: ticket}
 	keys, where, err := reader.Keys(ctx, l.Of, r.Keys, k.batch)
 	if err != nil {
 		return err
@@ -152,6 +153,7 @@ func (n *rowRepairer[K, P, T]) repairChunk(ctx context.Context, c Conn[K, P, T],
 	if _, err := fill(ctx, c, l.Of, span, from, k.batch, len(keys)); err != nil {
 		return err
 	}
+	k.read.Store(true)
 	var failed error
 	if err := n.stream.atLogEnd(ctx, c, func() { failed = n.emitRepair(ctx, l, k, r) }); err != nil {
 		return err
@@ -187,7 +189,7 @@ func keyNames(t *record.Table) (names []string) {
 	return names
 }
 
-// emitRepair hands on the records of a chunk that the log has not overtaken.
+// emitRepair hands on the records of a chunk, as the log has left them.
 func (n *rowRepairer[K, P, T]) emitRepair(
 	ctx context.Context, l *lookup[K, T], k *chunk[K, P], r *connectors.RepairRequest,
 ) error {
@@ -197,16 +199,11 @@ func (n *rowRepairer[K, P, T]) emitRepair(
 		!a.describes(l.Handle, l.Shape) || n.owed.isUnseen(k.id) {
 		return ErrOutdated
 	}
-	b := k.batch
-	b.Records = slices.DeleteFunc(b.Records, func(r record.Record) bool {
-		key := r.Key.(*record.KeyRow)
-		told, touched := k.touched[string(appendKey(nil, key.Table, key.Row))]
-		change := r.Value.(*record.ChangeEvent)
-		return touched && (change.Op != record.OpRead || !renew(change.After, told))
-	})
-	if k.hasOrphans() {
+	k.catchUp()
+	if k.spoiled {
 		return ErrOutdated
 	}
+	b := k.batch
 	var headers []record.Header
 	if r.For != "" {
 		headers = append(headers, record.TextHeader(connectors.ForHeader, r.For))

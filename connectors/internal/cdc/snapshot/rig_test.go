@@ -123,7 +123,7 @@ func (r *rig) expect(want ...string) {
 // openChunk registers a chunk of d.a with some rows.
 func (r *rig) openChunk(rows ...int64) *chunk[name, place] {
 	c := &chunk[name, place]{
-		id: "d.a", touched: map[string]record.Row{}, batch: cdc.NewBatch(), result: make(chan bool, 1),
+		id: "d.a", batch: cdc.NewBatch(), result: make(chan bool, 1),
 	}
 	for _, id := range rows {
 		c.batch.Add("t", descriptionOf("d.a").Shape, record.OpRead, nil, record.Row{record.Int(id)}, &record.Source{})

@@ -49,9 +49,10 @@ type ticket struct {
 	// awaited means that a committed post has asked the helper for the next step.
 	awaited bool
 	result  chan readPost // has room for one
-	// closed is closed when the outcome is known; written is set before.
+	// closed is closed when the outcome is known. written, and leftOut as in post, are set before.
 	closed  chan struct{}
 	written bool
+	leftOut []byte
 }
 
 func newRoster(peers connectors.Peers, log *slog.Logger, tasks, slots int) *roster {
@@ -114,6 +115,14 @@ func (r *roster) close(t *ticket, written bool) {
 		delete(r.live, t.ID)
 		t.written, r.dirty = written, true
 		close(t.closed)
+	}
+}
+
+// conclude closes a ticket with the outcome in the helper's post.
+func (r *roster) conclude(t *ticket, p *post) {
+	if r.live[t.ID] != nil {
+		t.leftOut = p.LeftOut[t.ID]
+		r.close(t, slices.Contains(p.Written, t.ID))
 	}
 }
 
@@ -228,8 +237,8 @@ func (r *roster) hear(task int, p *post) {
 		if t.Task != task {
 			continue
 		}
-		if written := slices.Contains(p.Written, t.ID); written || t.Session != p.Session {
-			r.close(t, written)
+		if slices.Contains(p.Written, t.ID) || t.Session != p.Session {
+			r.conclude(t, p)
 		} else if result, ok := p.Read[t.ID]; ok && t.Order != nil {
 			t.Order, t.awaited = nil, false
 			t.result <- result
@@ -285,7 +294,7 @@ func (r *roster) dismiss(ctx context.Context, task int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, t := range granted {
-		r.close(t, slices.Contains(p.Written, t.ID))
+		r.conclude(t, p)
 	}
 	return nil
 }

@@ -30,6 +30,8 @@ type remote struct {
 	rows int
 	// crowded means that the changes since the order do not fit into a grant.
 	crowded bool
+	// isReload is order.Reload.
+	isReload bool
 }
 
 // reserve waits for a free slot, and returns its task. Helpers come first, because task 0 also follows the log.
@@ -93,7 +95,7 @@ func (n *spanReader[K, P, T]) remoteChunk(
 		n.inFlight.openWindow(k)
 		from = n.log.Reached()
 		o.Reload = n.loads.loadedBefore(r.id)
-		k.remote = &remote{ticket: n.grants.roster.open(task, &o), lo: sp.Lo}
+		k.remote = &remote{ticket: n.grants.roster.open(task, &o), lo: sp.Lo, isReload: o.Reload}
 	}); err != nil {
 		return nil, false, err
 	}

@@ -79,12 +79,14 @@ func (w *world) load(t *testing.T, faults bool) {
 	}
 }
 
-// check compares the topic with the table, and returns the rows of the snapshot by task.
-func (w *world) check() (written [worldTasks]int, err error) {
+// check compares the topic with the table, and returns the rows of the snapshot by task. After a
+// fault, a row that has changed during the load may be loaded again.
+func (w *world) check(hadFaults bool) (written [worldTasks]int, err error) {
 	last, read, changes := map[int]int{}, map[int]bool{}, 0
+	wasDeleted := map[int]bool{}
 	for _, m := range w.topic {
 		switch was := max(last[m.id], -last[m.id]); {
-		case m.snapshot && (read[m.id] || m.version < was):
+		case m.snapshot && (read[m.id] && (!hadFaults || was == 1) || m.version < was):
 			return written, fmt.Errorf("%+v repeats a row, or follows version %d", m, last[m.id])
 		case m.snapshot:
 			read[m.id] = true
@@ -94,11 +96,14 @@ func (w *world) check() (written [worldTasks]int, err error) {
 		default:
 			changes++
 		}
-		last[m.id] = m.version
+		last[m.id], wasDeleted[m.id] = m.version, wasDeleted[m.id] || m.version < 0
 	}
 	for id, version := range w.rows {
 		if last[id] != version {
 			return written, fmt.Errorf("row %d has version %d, want %d", id, last[id], version)
+		}
+		if !read[id] && !wasDeleted[id] {
+			return written, fmt.Errorf("row %d has come only with its updates", id)
 		}
 	}
 	return written, nil
@@ -114,23 +119,23 @@ func shortenPatience(t *testing.T) {
 // Each row is read once and in order with its changes (I3, I4), whichever task dies or hangs at whichever step.
 func TestSharedSnapshot(t *testing.T) {
 	shortenPatience(t)
-	var gaps, fences int
+	var gaps, narrowed, fences int
 	for round := 0; round < 25 && !t.Failed(); round++ {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld()
 			w.load(t, round > 0)
-			written, err := w.check()
+			written, err := w.check(round > 0)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if round == 0 && (min(written[0], written[1], written[2]) < worldRows/20 || w.fences > 0) {
 				t.Errorf("without faults, the tasks wrote %v rows, and %d were fenced", written, w.fences)
 			}
-			gaps, fences = gaps+w.gaps, fences+w.fences
+			gaps, narrowed, fences = gaps+w.gaps, narrowed+w.narrowedGaps, fences+w.fences
 		})
 	}
-	if gaps == 0 || fences == 0 {
-		t.Errorf("the faults caused %d offsets with gaps and %d fences", gaps, fences)
+	if gaps == 0 || narrowed == 0 || fences == 0 {
+		t.Errorf("the faults caused %d offsets with gaps, %d narrowed gaps and %d fences", gaps, narrowed, fences)
 	}
 }
 
@@ -147,7 +152,7 @@ func TestHelpersWorkAfterDelay(t *testing.T) {
 					w.dialsFrom = until
 				}
 				w.load(t, false)
-				written, err := w.check()
+				written, err := w.check(false)
 				if err != nil || written[1] == 0 || written[2] == 0 {
 					t.Errorf("the tasks wrote %v rows: %v", written, err)
 				}

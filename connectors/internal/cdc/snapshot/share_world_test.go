@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -54,6 +55,8 @@ type world struct {
 	chunkTime time.Duration
 	// gaps counts the stored offsets that had a gap, and fences the calls of Fence.
 	gaps, fences int
+	// narrowedGaps counts the stored offsets with a Gap.Only.
+	narrowedGaps int
 }
 
 func newWorld() *world {
@@ -134,6 +137,7 @@ func (w *world) commit(task, epoch int, b *connectors.Batch) (err error) {
 	if b.Offset.Position != nil {
 		if w.offset, err = json.Marshal(b.Offset.Position); b.Offset.Position[gapsField] != nil {
 			w.gaps++
+			w.narrowedGaps += bytes.Count(w.offset, []byte(`"only"`))
 		}
 	}
 	return err
@@ -249,7 +253,11 @@ func (s *worldStream) run(ctx context.Context) (err error) {
 			var news []message
 			s.with(func() { news = s.log[s.at:] })
 			for _, m := range news {
-				s.snap.Touch(worldTable, worldShape, m.row())
+				op := record.OpUpdate
+				if m.version < 0 {
+					op = record.OpDelete
+				}
+				s.snap.Touch(worldTable, op, worldShape, m.row())
 				s.batch.Add("t", worldShape, record.OpUpdate, nil, m.row(), &record.Source{})
 			}
 			if s.at += place(len(news)); s.Flush(ctx, false) != nil {

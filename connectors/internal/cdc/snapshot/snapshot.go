@@ -85,6 +85,7 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	loads      *loadProgress[K]       // knows how far each table is read
 	empties    *emptyTables[K]        // remembers tables without rows
 	inFlight   *openChunks[K, P]      // applies changes to unsent chunks
+	moved      *movedRows[K, P]       // loads the rows that updates move
 	stale      *staleTables[K]        // reports copies that may differ
 	owed       *owedDescriptions[K]   // lists the tables to describe
 	reloads    *reloadEvents[K, P]    // begins and ends reloads
@@ -166,12 +167,15 @@ func (n *Snapshot[K, P, T]) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// Finish adds the connector's own columns to a batch, and returns the notes to store with it. The
-// stream calls it once for each batch, before it encodes the offset. Records wait here for the rows
-// that helpers are writing.
+// Finish adds the loaded rows that no chunk has, and the connector's own columns, to a batch. It
+// returns the notes to store with it. The stream calls it once for each batch, before it encodes
+// the offset. Records wait here for the rows that helpers are writing.
 func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []connectors.Offset, err error) {
 	if n == nil {
 		return nil, nil
+	}
+	if changed := n.inFlight.endBatch(b); changed != nil {
+		n.moved.addTo(b, changed)
 	}
 	if notes, err = n.grants.meetHelpers(ctx, b); err != nil || !n.Announces() {
 		return notes, err

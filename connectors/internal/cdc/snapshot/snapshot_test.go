@@ -206,19 +206,20 @@ func until(t *testing.T, n *Snapshot[name, place, name], what string, f func() b
 	}
 }
 
-// touch has so many rows of a table change, and returns how many keys a chunk remembers at the most.
+// touch deletes so many rows of a table, and returns how many keys a chunk remembers at the most.
 func touch(n *Snapshot[name, place, name], id name, first, rows int) (most int) {
 	shape := &record.Table{Key: []int{0}}
 	for i := range rows {
-		n.Touch(id, shape, record.Row{record.Int(int64(first + i))})
+		n.Touch(id, record.OpDelete, shape, record.Row{record.Int(int64(first + i))})
 	}
 	for _, w := range n.inFlight.windows[id] {
-		most = max(most, len(w.touched), len(w.left))
+		most = max(most, w.changes.Len())
 	}
 	return most
 }
 
-// A chunk that waits while very many rows change remembers its own only, and leaves out those that have changed.
+// A chunk that waits while very many rows change remembers its own only, and leaves out the deleted
+// ones.
 func TestManyChanges(t *testing.T) {
 	s := &server{tables: map[name]*table{"d.a": {rows: 5, key: 1}}, end: 5, behind: true}
 	n := begin(t, s, Begin(true), map[name]Listed{"d.a": {}})
@@ -466,53 +467,6 @@ func TestRequestedKeyless(t *testing.T) {
 		}
 	}); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// A row of a chunk whose changes lack columns is emitted, with the newer values in it; one that was told whole, or is gone, is not.
-func TestTouchPart(t *testing.T) {
-	shape := &record.Table{Name: "d.a", Columns: make([]record.Column, 3), Key: []int{0}}
-	row := func(id, a, b int64) record.Row {
-		out := record.Row{record.Int(id), {}, {}}
-		for i, v := range []int64{a, b} {
-			if v != 0 {
-				out[i+1] = record.Int(v)
-			}
-		}
-		return out
-	}
-	for _, many := range []bool{false, true} {
-		c := &chunk[name, place]{id: "d.a", touched: map[string]record.Row{}, batch: cdc.NewBatch()}
-		for id := range int64(7) {
-			c.batch.Add("t", shape, record.OpRead, nil, row(id, 10, 20), &record.Source{})
-		}
-		c.read.Store(true)
-		n := New[name, place, name](Options{}, &server{}, Begin(false), nil)
-		n.inFlight.openWindow(c)
-		n.TouchPart("d.a", shape, row(1, 11, 0))
-		n.TouchPart("d.a", shape, row(2, 11, 0))
-		n.TouchPart("d.a", shape, row(4, 11, 21))
-		if many {
-			touch(n, "d.a", 1000, touchedMost)
-			if c.left == nil {
-				t.Fatal("the chunk remembers every change")
-			}
-		}
-		n.TouchPart("d.a", shape, row(1, 12, 0))
-		n.TouchPart("d.a", shape, row(2, 0, 21))
-		n.TouchPart("d.a", shape, row(3, 11, 0))
-		n.Touch("d.a", shape, row(3, 0, 0))
-		n.TouchPart("d.a", shape, row(3, 13, 0)) // another row of that key, which need not be the chunk's
-		n.TouchPart("d.a", shape, row(5, 0, 21))
-		c.dropTouched()
-		var got []int64
-		for _, r := range c.batch.Records {
-			after := r.Value.(*record.ChangeEvent).After
-			got = append(got, after[0].Int()*10000+after[1].Int()*100+after[2].Int())
-		}
-		if want := []int64{1020, 11220, 21121, 51021, 61020}; !slices.Equal(got, want) {
-			t.Errorf("many changes: %v: got %v, want %v", many, got, want)
-		}
 	}
 }
 

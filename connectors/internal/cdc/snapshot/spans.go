@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/millrace/millrace/connectors/internal/cdc"
-	"github.com/millrace/millrace/connectors/record"
 )
 
 // spanReader reads a table with a key in parallel spans, and passes some of them to helpers
@@ -47,7 +46,7 @@ func (n *spanReader[K, P, T]) spans(ctx context.Context, c Conn[K, P, T], r *rea
 			}
 			sp := Span{Lo: lo, Where: r.where, OnDemand: r.onDemand, seq: seq, gap: seq < len(from.Gaps)}
 			if sp.gap {
-				sp.Lo, sp.Hi = from.Gaps[seq].Lo, from.Gaps[seq].Hi
+				sp.Lo, sp.Hi, sp.only = from.Gaps[seq].Lo, from.Gaps[seq].Hi, from.Gaps[seq].Only
 			}
 			task, err := n.assign(ctx, c, r, &sp, rows)
 			if err != nil {
@@ -146,6 +145,9 @@ func (n *spanReader[K, P, T]) span(ctx context.Context, r *reading[K, T], sp Spa
 		}
 		rows := len(k.batch.Records)
 		r.learn(rows, k.batch.Size)
+		if len(sp.only) > 0 {
+			k.batch.Records, _ = splitByKeys(k.batch.Records, sp.only, true)
+		}
 		k.read.Store(true)
 		if err := n.emitter.hand(ctx, k); err != nil {
 			return err
@@ -187,7 +189,7 @@ func (n *spanReader[K, P, T]) chunk(
 
 func newChunk[K Name, P, T any](r *reading[K, T], sp Span) *chunk[K, P] {
 	return &chunk[K, P]{
-		id: r.id, pass: r.pass, seq: sp.seq, epoch: r.epoch, touched: map[string]record.Row{}, result: make(chan bool, 1),
+		id: r.id, pass: r.pass, seq: sp.seq, epoch: r.epoch, result: make(chan bool, 1),
 		batch: cdc.NewBatch(), last: sp.Hi == nil, after: sp.Hi, onDemand: r.onDemand, order: r.Order, gap: sp.gap,
 		silent: r.where == keysOnly, ticket: sp.ticket,
 	}

@@ -8,8 +8,8 @@ import (
 
 // A read in the order of a random key visits a page for each row. So a pass may walk along the table's
 // storage instead. A row that stays unchanged during the pass keeps its address, and exactly one chunk
-// has it. A row that moves can miss all chunks, but the stream emits its change as a whole row while
-// the table is being read. A rewrite of the table moves rows without changes, and restarts the pass.
+// has it. A row that moves can miss all chunks, so the stream loads it (movedrows.go). A rewrite of
+// the table moves rows without changes, and restarts the pass.
 
 // storageSuffix ends the Table.Order of a pass in storage order.
 const storageSuffix = ",in storage order"

@@ -40,9 +40,10 @@ func (n *Snapshot[K, P, T]) wireState() {
 	n.loads = &loadProgress[K]{at: n.at, announcer: n.announcer, drop: map[K]bool{}}
 	n.empties = &emptyTables[K]{log: n.log, at: n.at, announcer: n.announcer, empty: map[K]string{}}
 	n.inFlight = &openChunks[K, P]{
-		log: n.log, empties: n.empties, windows: map[K][]*chunk[K, P]{}, passes: map[K]*pass{},
-		epochs: map[K]uint64{},
+		log: n.log, loads: n.loads, empties: n.empties, windows: map[K][]*chunk[K, P]{}, passes: map[K]*pass{},
+		epochs: map[K]uint64{}, changed: map[*record.Table]K{},
 	}
+	n.moved = &movedRows[K, P]{loads: n.loads, inFlight: n.inFlight}
 	n.stale = &staleTables[K]{
 		log: n.log, logger: n.Logger, only: n.Only, setFindings: n.Findings, at: n.at, announcer: n.announcer,
 		loads: n.loads,
