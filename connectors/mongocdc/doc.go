@@ -12,7 +12,7 @@
 // were delivered (I2, I3). It also has how far the snapshot is.
 //
 // The snapshot takes no lock. A chunk is a range of _id: it is registered with the stream, read after that, and emitted when the stream has
-// passed the server's time of after the read, without the documents that the stream touched meanwhile (I4).
+// passed the server's time of after the read, with the changes that have come meanwhile (I4).
 // If _id is random, a chunk is a range of record ids instead (recordorder.go).
 //
 // A document's fields are columns of a table, whose shape is that of the document (see bson.go for the types), or the whole document is one.

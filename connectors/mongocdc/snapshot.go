@@ -340,7 +340,7 @@ func (n *snapshot) span(ctx context.Context, coll *mongo.Collection, c collectio
 
 // register has the stream note the changes of a chunk's collection. It must precede the read (I4).
 func (n *snapshot) register(ctx context.Context, k *chunk) error {
-	k.touched, k.emitted = map[string]bool{}, make(chan struct{})
+	k.emitted = make(chan struct{})
 	return n.s.do(ctx, func() { n.s.snap.windows[k.coll] = append(n.s.snap.windows[k.coll], k) })
 }
 

@@ -309,7 +309,7 @@ type snapshotState struct {
 type chunk struct {
 	coll    collection
 	seq     int
-	touched map[string]bool // documents that the stream has told of meanwhile; true: of some of their fields only
+	changes docWindow
 	docs    []bson.Raw
 	// ticket is charged with bytes, the size of docs. It is nil if the chunk has none.
 	ticket connectors.LoadTicket
@@ -327,10 +327,7 @@ type chunk struct {
 // touch notes that the stream hands on a change of a document: a chunk that is under way must not emit an older state after it (I4).
 func (n *snapshotState) touch(c *change) {
 	for _, w := range n.windows[c.coll] {
-		key := keyBytes(c.id)
-		if partly, hit := w.touched[key]; partly || !hit {
-			w.touched[key] = c.op == record.OpUpdate && c.full == nil
-		}
+		w.changes.add(c)
 	}
 }
 
@@ -397,7 +394,7 @@ func (s *stream) emitChunk(ctx context.Context, k *chunk) error {
 	if k.void {
 		k.docs = nil
 	}
-	docs, err := s.untold(ctx, k)
+	docs, err := s.currentDocs(ctx, k)
 	if err != nil {
 		return err
 	}
@@ -444,21 +441,10 @@ func (s *stream) emitChunk(ctx context.Context, k *chunk) error {
 	return nil
 }
 
-// untold are a chunk's documents without those that the stream has told of whole. Of which it has told some fields only, nobody would ever get the others: these are read
-// again, and are newer then than what was told.
-func (s *stream) untold(ctx context.Context, k *chunk) ([]bson.Raw, error) {
-	if len(k.touched) == 0 {
-		return k.docs, nil
-	}
-	var again bson.A
-	docs := slices.DeleteFunc(k.docs, func(d bson.Raw) bool {
-		id := d.Lookup("_id")
-		partly, hit := k.touched[keyBytes(id)]
-		if partly {
-			again = append(again, id)
-		}
-		return hit
-	})
+// currentDocs returns the documents of a chunk as they must follow the stream's changes. It reads
+// those again whose updates it lacks, so they can be newer than the stream.
+func (s *stream) currentDocs(ctx context.Context, k *chunk) ([]bson.Raw, error) {
+	docs, again := k.changes.apply(k.docs)
 	if len(again) == 0 {
 		return docs, nil
 	}

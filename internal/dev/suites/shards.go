@@ -218,7 +218,7 @@ var pipelineShards = []suite{
 			pipelinetest: `
 				TestRandom TestApplications TestPerconaSchemaChange TestCascadeWithoutParentIndex TestCompleteChanges
 				TestReloadInventsNoSums TestAdoptionAndChanges TestChangesLoadLittle TestCompareFindsDifferences
-				TestPerconaBehindSteps TestRepackBehindSteps`,
+				TestPerconaBehindSteps TestRepackBehindSteps TestBusyLoad`,
 		},
 	},
 	{
