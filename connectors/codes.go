@@ -34,8 +34,11 @@ const (
 	// them, the reader's offsets were moved, or its target was emptied.
 	CodeRecordsLost Code = "records-lost"
 	// CodeChangesMissed means that the source's log has lacked some changes of a table, so a target of
-	// events has not got them. The table's next reload withdraws it.
+	// events has not got them.
 	CodeChangesMissed Code = "changes-missed"
+	// CodeTruncationOmitted means that a target of events has got no message for a truncation, because
+	// its definition leaves the message out.
+	CodeTruncationOmitted Code = "truncation-omitted"
 	// CodeComparisonDiffers means that the latest comparison has found differences between a table
 	// and its copy.
 	CodeComparisonDiffers Code = "comparison-differs"

@@ -128,3 +128,17 @@ type RepairRequest struct {
 
 // ForHeader lists, separated by commas, the only sinks that need a record. Others may skip it.
 const ForHeader = "millrace.for"
+
+// EventTablesKey is the config key that tells a source which tables reach a target of events.
+const EventTablesKey = "event.tables"
+
+// EventsOnlyHeader marks an insert that only targets of events get. Copies, joins and sums get its row
+// from a read of the table. Its value is EventsOnlyRead if a read that is due or running has the row, so
+// that a target which takes this read as its load skips the insert.
+const (
+	EventsOnlyHeader = "millrace.events.only"
+	EventsOnlyRead   = "read"
+)
+
+// CauseTruncated is the TableEvent.Cause of both events of a truncation. It is stored in topics.
+const CauseTruncated = "was truncated"

@@ -311,7 +311,7 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 	}
 	if p.Kind == connectors.KindSink {
 		s.Late, s.Events = v.Bool(config.StreamLate), v.Bool(config.StreamEvents)
-		s.Truncations = v.Bool(config.StreamTruncations)
+		s.Truncations, s.TruncationsUnhandled = v.Bool(config.StreamTruncations), v.Bool(config.StreamUnhandled)
 		s.ParkRows = v.Bool(config.ParkRows)
 		s.TrimChar = v.Bool(config.TrimChar)
 		if tables := v.String(config.StreamTables); tables != "" {

@@ -46,6 +46,8 @@ type event struct {
 	// change nothing may lack all of them. Texts then show doubtedBefore.
 	marked        bool
 	doubtedBefore json.RawMessage
+	// isTruncation marks the truncation of a pipeline's table.
+	isTruncation bool
 }
 
 // What expressions may name: eventVars of one event, and messageVars of a message, whose first event the others are then.
@@ -92,6 +94,7 @@ const (
 	changedHeader     = "millrace.changed"
 	transactionHeader = "millrace.transaction"
 	contextHeader     = "millrace.context"
+	truncationHeader = "millrace.truncation"
 )
 
 func (e *event) readHeaders(headers []record.Header) (mark oldValueMark) {
@@ -100,6 +103,8 @@ func (e *event) readHeaders(headers []record.Header) (mark oldValueMark) {
 		switch {
 		case h.Key == changedHeader:
 			mark, e.marked = readOldValueMark(h.Value), true
+		case h.Key == truncationHeader:
+			e.isTruncation = true
 		case h.Key == transactionHeader:
 			e.Transaction = string(h.Value)
 		case h.Key == contextHeader && json.Valid(h.Value):

@@ -135,7 +135,7 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 		together = together || waited && t.digest == digestBusy // from then on all that is left has waited
 		n := 1
 		if together {
-			n = min(len(items), t.most)
+			n = untilTruncation(items[:min(len(items), t.most)])
 		}
 		if n, err = t.tell(ctx, items[:n]); err != nil {
 			return err
@@ -204,6 +204,10 @@ func (t *task) items(ctx context.Context, records []record.Record) ([]item, erro
 			t.omit(i, "the change is older than "+MaxAge)
 			continue
 		}
+		if e.isTruncation && !t.canTellTruncation() {
+			t.omit(i, "the message needs a row, which a truncation lacks")
+			continue
+		}
 		e.Partition = connectors.HomePartition(r.Partition)
 		t.oldValues.observe(e)
 		seen := marshal(e)
@@ -212,7 +216,7 @@ func (t *task) items(ctx context.Context, records []record.Record) ([]item, erro
 		if t.traceparentOf != nil {
 			it.traceparent = t.traceparentOf(r)
 		}
-		if err == nil && wanted && t.key != nil {
+		if err == nil && wanted && t.key != nil && !e.isTruncation {
 			it.key, err = t.quietKey(ctx, seen)
 		}
 		switch {
@@ -240,6 +244,9 @@ func (t *task) wanted(ctx context.Context, e *event, seen []byte) (bool, error) 
 		return true, nil
 	}
 	yes, err := t.condition.True(ctx, seen)
+	if err != nil && e.isTruncation { // it may have removed rows that meet the condition
+		return true, nil
+	}
 	if errors.Is(err, mapping.ErrOpen) { // as in SQL, what can't be compared is not true
 		t.counts["condition.open"]++
 		t.warn("the condition failed for an event; the sink skips the event",

@@ -27,6 +27,8 @@ type expressions struct {
 	title, text, key, body *mapping.Template
 	to                     *mapping.Template // nil unless mail.to is a template
 	between                string            // the texts of two events
+
+	truncationTitle, truncationText *mapping.Template
 }
 
 // compile reads the expressions, and finds all that is wrong with them.
@@ -59,6 +61,9 @@ func compile(v configdef.Values) (x expressions, problems []configdef.Problem) {
 	inText, inTitle := encodings(v.String(Channel), v.String(Format))
 	x.title = template(Title, names(eventVars, messageVars), inTitle)
 	x.text = template(Template, names(eventVars, messageVars), inText)
+	// These two are constants, which always compile.
+	x.truncationTitle, _ = mapping.CompileTemplate(truncationTitle, names(eventVars), inTitle, maxCost)
+	x.truncationText, _ = mapping.CompileTemplate(truncationText, names(eventVars), inText, maxCost)
 	x.key = template(QuietKey, names(eventVars), mapping.Plain)
 	if isAddressTemplate(v.String(MailTo)) {
 		x.to = template(MailTo, names(eventVars), mapping.Plain)
@@ -156,7 +161,11 @@ func (x *expressions) fill(ctx context.Context, m *message) (n notice, err error
 		}
 		return text
 	}
-	m.Title = strings.Join(strings.Fields(render(Title, x.title, m)), " ")
+	title, text := x.title, x.text
+	if m.isTruncation {
+		title, text = x.truncationTitle, x.truncationText
+	}
+	m.Title = strings.Join(strings.Fields(render(Title, title, m)), " ")
 	if m.Count > 1 && ofOne(x.title) {
 		m.Title += fmt.Sprintf(" (+%d)", m.Count-1)
 	}
@@ -167,7 +176,7 @@ func (x *expressions) fill(ctx context.Context, m *message) (n notice, err error
 		}
 		m.Text = strings.Join(each, x.between)
 	} else {
-		m.Text = strings.TrimRight(render(Template, x.text, m), "\n")
+		m.Text = strings.TrimRight(render(Template, text, m), "\n")
 	}
 	n = notice{title: m.Title, text: m.Text, body: render(Body, x.body, m), to: render(MailTo, x.to, m)}
 	return n, err

@@ -97,7 +97,7 @@ type PipelineTarget struct {
 	// schema in each message, or debezium-payload without it. An edit applies to later messages.
 	Format string `json:"format,omitempty" yaml:"format,omitempty" enum:"debezium-json,debezium-payload"`
 	// Truncations says whether a target of events gets a message when a table is truncated. The default
-	// is send. HTTP, notifications and functions get none.
+	// is send. A function gets one only with this key; without it, the status reports the truncation.
 	Truncations string `json:"truncations,omitempty" yaml:"truncations,omitempty" enum:"send,omit"`
 	// OnError is as in a step, for the rows on which a target of events fails.
 	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"suspend-table,suspend-row"`

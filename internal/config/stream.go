@@ -17,6 +17,7 @@ const (
 	StreamDestination = "stream.destination"
 	StreamEvents      = "stream.events"
 	StreamTruncations = "stream.truncations"
+	StreamUnhandled = "stream.truncations.unhandled"
 	StreamWholeTables = "stream.whole.tables"
 	StreamMasks       = "stream.masks"
 	StreamContracts   = "stream.contracts"
@@ -108,7 +109,12 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 			},
 			{
 				Name: StreamTruncations, Type: configdef.Boolean, Default: "false",
-				Doc: "With stream.events: whether the sink gets a Canal message for each truncation.",
+				Doc: "With stream.events: whether the sink gets a message for each truncation.",
+			},
+			{
+				Name: StreamUnhandled, Type: configdef.Boolean, Default: "false",
+				Doc: "Pipelines set this key for a function that has not asked for truncations. The sink reports each " +
+					"as a missed change, and does not call the function.",
 			},
 		}
 	}

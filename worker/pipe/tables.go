@@ -27,7 +27,8 @@ func TakesDrafts(f Function) bool {
 }
 
 // ApplyToRows runs messages through a function, which sees only rows in their tables' own topics. The outcome of a
-// table event or a commit mark is always one such message. The outcomes of a stream's messages stay in the stream.
+// table event or a commit mark is always one such message, unless a target of events makes a message of a truncation.
+// The outcomes of a stream's messages stay in the stream.
 func ApplyToRows(ctx context.Context, f Function, in []kafka.Fetched) ([]Outcome, error) {
 	if !TakesDrafts(f) && slices.ContainsFunc(in, func(m kafka.Fetched) bool { return m.Draft != nil }) {
 		in = slices.Clone(in) // the task may be reading the messages too
@@ -98,6 +99,8 @@ func rowsOf(in []kafka.Fetched, samples bool) (rows []kafka.Fetched, origins []i
 func sampleMarkOf(e *tableevent.Event) string {
 	isNew := e.New && e.Kind == connectors.TableDescribed && e.Reload == ""
 	switch {
+	case e.Empties():
+		return tableevent.SampleOfTruncation
 	case e.Kind != connectors.TableReloadEnded && !e.EndsHiddenReload && !isNew:
 		return "true"
 	case e.For == "":
@@ -111,6 +114,10 @@ func sampleMarkOf(e *tableevent.Event) string {
 func eventOutcome(m *kafka.Fetched, e *tableevent.Event, sample *Outcome) (Outcome, error) {
 	if e == nil || sample.Action == Keep {
 		return Outcome{Action: Keep}, nil
+	}
+	if sample.IsTruncation() {
+		headers := e.TruncationHeaders(tableevent.Unwrap(*m).Topic)
+		return Outcome{Action: Replace, Records: []kafka.Message{{Value: sample.Records[0].Value, Headers: headers}}}, nil
 	}
 	out := kafka.Message{Key: m.Key}
 	at := slices.IndexFunc(sample.Records, func(x kafka.Message) bool { return x.Value != nil && x.Topic == "" })
@@ -131,11 +138,17 @@ func eventOutcome(m *kafka.Fetched, e *tableevent.Event, sample *Outcome) (Outco
 	return Outcome{Action: Replace, Records: []kafka.Message{out}}, err
 }
 
+// IsTruncation reports whether the outcome is the message that tells a target of events of a truncation.
+func (o *Outcome) IsTruncation() bool {
+	return len(o.Records) == 1 && tableevent.IsTruncation(o.Records[0].Headers)
+}
+
 // originHeaders say where a change comes from, and so whether a commit mark follows. A function cannot
 // remove them.
 var originHeaders = []string{
 	tableevent.SnapshotHeader, tableevent.ReloadHeader, tableevent.OriginHeader, tableevent.TransactionHeader,
 	tableevent.ContextHeader, connectors.ForHeader, deadletter.ReplayedHeader, guard.MarkHeader,
+	connectors.EventsOnlyHeader,
 }
 
 // relabel puts the messages that a function has made of a stream's message back into the stream. A topic that the

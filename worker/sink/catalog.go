@@ -40,8 +40,6 @@ type table struct {
 	// Destination is the last config.StreamDestination. LoadDue means that its load has not begun.
 	Destination string `json:"destination,omitempty"`
 	LoadDue     bool   `json:"load_due,omitempty"`
-	// New is true if the table has appeared after the source's start.
-	New bool `json:"new,omitempty"`
 	// Joined follows the first event that the sink has read. Foreign are the reloads for other sinks.
 	Joined  int64  `json:"joined,omitempty"`
 	Foreign []span `json:"foreign,omitempty"`
@@ -231,7 +229,7 @@ func (c *catalog) noteEvent(t *table, e *tableevent.Event, next int64) {
 	if t.Described == 0 || t.Gone > 0 {
 		t.Described, t.Loaded, t.Gone, t.Successor = next, 0, 0, ""
 	}
-	t.Seen, t.Source, t.New = next, e.Connector, t.New || e.New
+	t.Seen, t.Source = next, e.Connector
 	if e.New && e.Kind == connectors.TableDescribed && t.Loaded == 0 || // it needs no load
 		t.Joined == next && c.loadedElsewhere[t.lastingName()] {
 		t.Loaded = next

@@ -55,14 +55,11 @@ func (d *rowDecoder) decode(r *rows, msgs []kafka.Fetched, outcomes []pipe.Outco
 		case helped.has(&msgs[i]): // the target still stores its offset
 			r.records = append(r.records, record.Record{Topic: msgs[i].Topic, Offset: msgs[i].Offset})
 		case tableevent.Is(&msgs[i]):
-			m := msgs[i]
-			if outcomes != nil && len(outcomes[i].Records) > 0 {
-				m.Headers = outcomes[i].Records[0].Headers
+			outcome := &pipe.Outcome{Action: pipe.Keep}
+			if outcomes != nil {
+				outcome = &outcomes[i]
 			}
-			stage, err = deadletter.StageConverter, d.readTableEvent(r, &m, i)
-			if outcomes != nil && outcomes[i].Action == pipe.Fail && err == nil {
-				r.events[i].refusal = outcomes[i].Cause()
-			}
+			stage, err = d.readEventOutcome(r, msgs[i], outcome, i)
 		case outcomes == nil:
 			stage, err = d.read(r, msgs[i], msgs[i].Topic)
 		default:
@@ -107,6 +104,9 @@ func (d *rowDecoder) read(r *rows, m kafka.Fetched, at string) (stage string, er
 	d.unwrap(&m)
 	if d.Settings.Events && tableevent.Has(m.Headers, guard.MarkHeader) { // only copies need it
 		m.Headers = tableevent.Without(m.Headers, guard.MarkHeader)
+	}
+	if d.Settings.Events && tableevent.Has(m.Headers, connectors.EventsOnlyHeader) {
+		m.Headers = tableevent.Without(m.Headers, connectors.EventsOnlyHeader)
 	}
 	if r.records, err = d.dec.Decode(r.records, m); err != nil {
 		return deadletter.StageConverter, err
@@ -188,13 +188,34 @@ func (d *rowDecoder) transform(records []record.Record, first int) ([]record.Rec
 	return left, nil
 }
 
+// readEventOutcome adds the event of message number at, as the steps have left it. In a target of
+// events, they may have made a message of a truncation, which then passes or fails like a row.
+func (d *rowDecoder) readEventOutcome(r *rows, m kafka.Fetched, o *pipe.Outcome, at int) (stage string, err error) {
+	if len(o.Records) > 0 && !o.IsTruncation() {
+		m.Headers = o.Records[0].Headers
+	}
+	if err := d.readTableEvent(r, &m, at); err != nil {
+		return deadletter.StageConverter, err
+	}
+	switch e := r.events[at]; {
+	case o.IsTruncation():
+		e.hasMessage = true
+		m.Key, m.Value, m.Headers = nil, o.Records[0].Value, o.Records[0].Headers
+		return d.read(r, m, m.Topic)
+	case o.Action != pipe.Fail:
+	case d.Settings.Truncations && e.event.Empties():
+		e.hasMessage = true
+		return d.readMade(r, &m, o)
+	default:
+		e.refusal = o.Cause()
+	}
+	return "", nil
+}
+
 // readTableEvent adds the event of message number at. Its sample row takes the way of real rows.
 func (d *rowDecoder) readTableEvent(r *rows, m *kafka.Fetched, at int) error {
 	event, err := tableevent.Decode(m)
 	if err != nil {
-		return err
-	}
-	if err := d.readTruncation(r, *m, event); err != nil {
 		return err
 	}
 	inner := tableevent.Unwrap(*m)

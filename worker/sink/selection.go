@@ -2,10 +2,8 @@ package sink
 
 import (
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/tableevent"
@@ -101,6 +99,9 @@ func (c *catalog) noteCovered(t *table, e *tableevent.Event, next int64) {
 	if !c.joinsLate() || !isLoading || t.Joined != next || e.Definition == nil {
 		return
 	}
+	if e.New { // the source leaves out its earlier changes, and may send its first rows as inserts
+		return
+	}
 	isNumber := func(column connectors.ColumnDefinition) bool { return column.Name == contract.RowColumn }
 	if slices.ContainsFunc(e.Definition.Columns, isNumber) {
 		t.Covered = &span{From: next}
@@ -122,6 +123,8 @@ func (c *catalog) ignores(m *kafka.Fetched) bool {
 		return false
 	case c.joinsLate() && !t.isDescribedAt(m.Offset):
 		return true
+	case tableevent.Has(m.Headers, connectors.EventsOnlyHeader):
+		return !c.Settings.Events || c.loadHasRow(t, m)
 	case tableevent.OriginOf(m.Headers) == tableevent.OriginLog:
 		return t.Covered != nil && t.Covered.contains(m.Offset)
 	}
@@ -130,6 +133,13 @@ func (c *catalog) ignores(m *kafka.Fetched) bool {
 	}
 	within := func(s span) bool { return s.contains(m.Offset) }
 	return slices.ContainsFunc(t.Foreign, within) && !tableevent.Has(m.Headers, deadletter.ReplayedHeader)
+}
+
+// loadHasRow reports whether the sink gets the row of an insert with connectors.EventsOnlyHeader in its
+// load of the table. Only late sinks of events get loads.
+func (c *catalog) loadHasRow(t *table, m *kafka.Fetched) bool {
+	mark, _ := tableevent.Value(m.Headers, connectors.EventsOnlyHeader)
+	return string(mark) == connectors.EventsOnlyRead && c.Settings.Late && (t.Loaded == 0 || m.Offset < t.Loaded)
 }
 
 // asFirstLoad gives the rows of a late sink's first reload the origin load.
@@ -143,24 +153,4 @@ func (c *catalog) asFirstLoad(m kafka.Fetched) kafka.Fetched {
 		m.Headers = append([]kafka.Header{origin}, rest...)
 	}
 	return m
-}
-
-// missedChanges returns the finding of a target of events whose table was read because the log lacks
-// changes, or that has got no message for a truncation. Otherwise it returns nil.
-func (l *loop) missedChanges(t *table, m *kafka.Fetched, event *tableevent.Event) *connectors.Finding {
-	e := l.tables.ownEvent(*event)
-	cause := e.Cause
-	if t.New && t.Loaded == m.Offset+1 && !l.Settings.Late { // only late sinks of events get loads
-		cause = "was not captured, and may have got rows"
-	}
-	wasSent := t.Emptied == e.Reload && l.decoder.truncationOf(event) != nil
-	if e.Kind != connectors.TableReloadEnded || cause == "" || wasSent {
-		return nil
-	}
-	message := fmt.Sprintf("Before %s, table %s %s. The target has got no changes for that",
-		time.UnixMilli(m.TimestampMS).UTC().Format(time.DateTime+" MST"), e.Name, cause)
-	if l.transactions != nil {
-		message += ", so the function may have got incomplete transactions"
-	}
-	return &connectors.Finding{Code: connectors.CodeChangesMissed, Table: e.Name, Message: message}
 }

@@ -22,6 +22,8 @@ type tableEvent struct {
 	problem error
 	// refusal is the error of a step whose contract the event's table breaks.
 	refusal error
+	// hasMessage is true if the steps have made a message of a truncation.
+	hasMessage bool
 }
 
 // passAll is passRows for messages that may contain table events. An event follows the flush of the earlier records of
@@ -130,11 +132,7 @@ func (l *loop) followTable(ctx context.Context, t *table, m *kafka.Fetched, e *t
 	task, follows := l.task.(connectors.TableFollower)
 	switch {
 	case l.Settings.Events:
-		missed := l.missedChanges(t, m, e.event)
-		if missed != nil && t.Emptied == event.Reload {
-			return l.findings.noteTruncation(ctx, tp, event, missed)
-		}
-		return l.findings.set(ctx, tp, event, missed)
+		return l.noteMissed(ctx, tp, m, e)
 	case !follows:
 		return l.findings.set(ctx, tp, event, event.Unapplied("this sink does not apply table events"))
 	}

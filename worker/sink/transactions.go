@@ -208,6 +208,9 @@ func (f *transactionFlow) assemble(ctx context.Context, msgs []kafka.Fetched) er
 	}
 	for n, i := range places {
 		parts[i].Changes, parts[i].Order = selected[n].Changes, selected[n].Order
+		if tableevent.Is(&msgs[i]) && len(parts[i].Changes) > 0 && !f.l.Settings.TruncationsUnhandled {
+			parts[i].Kind, parts[i].Transaction = whole.Change, tableevent.TransactionOf(parts[i].Changes[0].Headers)
+		}
 		if err := selected[n].Err; err != nil {
 			parts[i].Defect = "is incomplete. " + err.Error()
 		}
@@ -255,7 +258,7 @@ func (f *transactionFlow) noteMessage(ctx context.Context, m *kafka.Fetched, cha
 			return err
 		}
 		if e.Kind != connectors.StreamSynced {
-			return l.passEvent(ctx, m, &tableEvent{event: e})
+			return l.passEvent(ctx, m, &tableEvent{event: e, hasMessage: changes > 0})
 		}
 		l.findings.restore(ctx)
 		l.tables.expectSync(m, e)

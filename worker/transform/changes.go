@@ -184,7 +184,7 @@ func fail(o *pipe.Outcome, c *change.Change, err error) {
 // addMessage adds a message's changes to the batch, and sets the action that applies if they have
 // no output.
 func (c *changeCall) addMessage(o *pipe.Outcome, m *kafka.Fetched, index int) {
-	decoded, err := c.codec.Decode(m)
+	decoded, err := c.codec.DecodeForReceiver(m)
 	switch o.Action = pipe.Drop; {
 	case err != nil:
 		fail(o, nil, err)
@@ -256,6 +256,13 @@ func columnNamed(t *record.Table, name string) *record.Column {
 
 // groupOf returns the number that the changes of one key share in the batch, and adds the key's state.
 func (c *changeCall) groupOf(m *kafka.Fetched, p *pending, sample bool) (uint32, error) {
+	if p.Op == change.Truncate { // it has no key, and so no state
+		if c.options.State {
+			c.batch.States = append(c.batch.States, nil)
+		}
+		c.groupCount++
+		return c.groupCount - 1, nil
+	}
 	if m.Offset < 0 && change.IsGroup(m) && len(p.Key) > 0 && !c.options.State && len(c.options.StateKey) == 0 {
 		c.groupCount++ // in a source, a batch has no other change of a loaded row's key
 		return c.groupCount - 1, nil

@@ -166,7 +166,7 @@ func opener(o Options) func(context.Context) (pipe.Function, error) {
 		if handler, err = withFormat(f, handler); err != nil {
 			return nil, err
 		}
-		return destination{handler}, nil
+		return destination{Function: handler, skipsTruncations: o.SkipsTruncations}, nil
 	}
 }
 
@@ -201,6 +201,9 @@ func optionsOf(v configdef.Values, d runner.Deps) (Options, error) {
 		Format:        v.String(spec.Format),
 		Database:      d.Config[config.StreamDatabase],
 		Destination:   v.Bool(spec.Destination),
+
+		SkipsTruncations: d.Settings.TruncationsUnhandled,
+
 		Transactions:  v.Bool(spec.Transactions),
 		Renames:       v.List(spec.Renames),
 		reports:       newReportWriter(v, d),

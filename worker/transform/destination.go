@@ -4,13 +4,23 @@ import (
 	"context"
 	"slices"
 
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/pipe"
 )
 
 // destination runs a function only for its side effects. Each message passes unchanged, unless the
 // function fails it.
-type destination struct{ pipe.Function }
+type destination struct {
+	pipe.Function
+	// skipsTruncations protects a handler that expects a row in each change.
+	skipsTruncations bool
+}
+
+// skips reports whether a message passes without a call.
+func (d destination) skips(m kafka.Fetched) bool {
+	return isSample(&m) || d.skipsTruncations && tableevent.IsTruncation(m.Headers)
+}
 
 // TakesSamples is true, because a sample passes without a call, and so its table event stays exact.
 func (destination) TakesSamples() bool { return true }
@@ -23,9 +33,9 @@ func (d destination) Profile() pipe.Profile { return pipe.ProfileOf(d.Function) 
 
 // Apply implements pipe.Function.
 func (d destination) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outcome, error) {
-	rows, isInvented := in, func(m kafka.Fetched) bool { return isSample(&m) }
-	if slices.ContainsFunc(in, isInvented) {
-		rows = slices.DeleteFunc(slices.Clone(in), isInvented)
+	rows := in
+	if slices.ContainsFunc(in, d.skips) {
+		rows = slices.DeleteFunc(slices.Clone(in), d.skips)
 	}
 	got, err := d.Function.Apply(ctx, rows)
 	if err != nil {
@@ -36,7 +46,7 @@ func (d destination) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outc
 		out = make([]pipe.Outcome, len(in))
 	}
 	for i := range in {
-		if !isSample(&in[i]) {
+		if !d.skips(in[i]) {
 			out[i], got = got[0], got[1:]
 		}
 		if out[i].Action != pipe.Fail {

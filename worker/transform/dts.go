@@ -18,7 +18,7 @@ import (
 func (t *trigger) dtsEvents(in []kafka.Fetched, out []pipe.Outcome) (events []object) {
 	var ids changeIDs
 	for i := range in {
-		decoded, err := t.codec.Decode(&in[i])
+		decoded, err := t.codec.DecodeForReceiver(&in[i])
 		if err != nil {
 			fail(&out[i], nil, err)
 		}

@@ -26,11 +26,14 @@ type selection struct {
 	oldValues *oldValueWatch
 	// debezium is nil if the messages keep their format.
 	debezium *change.DebeziumWriter
+	// sendsTruncations is the value of stream.truncations.
+	sendsTruncations bool
 }
 
 func openSelection(v configdef.Values, d runner.Deps) openFunc {
 	return func(context.Context) (_ pipe.Function, err error) {
 		s := &selection{origins: v.List(spec.SelectOrigins), oldValues: newOldValueWatch(d, v.String(spec.SelectWhen))}
+		s.sendsTruncations = d.Settings.Truncations
 		if s.when, err = mapping.CompileWhen(v.String(spec.SelectWhen)); err == nil {
 			s.codec, err = change.NewCodec(d.Converters)
 		}
@@ -42,7 +45,7 @@ func openSelection(v configdef.Values, d runner.Deps) openFunc {
 	}
 }
 
-// TakesSamples is true, because samples pass unchanged.
+// TakesSamples is true, because samples pass unchanged, or become the messages of truncations.
 func (*selection) TakesSamples() bool { return true }
 
 // Close implements pipe.Function.
@@ -55,6 +58,11 @@ func (s *selection) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outco
 	for i := range in {
 		m, o := &in[i], &out[i]
 		switch o.Action = pipe.Drop; {
+		case s.wantsTruncation(m):
+			var err error
+			if *o, err = s.selectTruncation(ctx, m); err != nil {
+				return nil, fmt.Errorf("cannot write the truncation of %s: %w", m.Topic, err)
+			}
 		case isSample(m):
 			o.Action = pipe.Keep
 		case !slices.Contains(s.origins, tableevent.OriginOf(m.Headers)):

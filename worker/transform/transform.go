@@ -85,8 +85,9 @@ type Options struct {
 	Event string
 	// Format is the value of function.format, and Database that of stream.database.
 	Format, Database string
-	// Destination is the value of function.destination.
-	Destination bool
+	// Destination is the value of function.destination, and SkipsTruncations that of
+	// stream.truncations.unhandled.
+	Destination, SkipsTruncations bool
 	// Transactions is the value of function.transactions. AnyKind accepts a handler of either kind, for
 	// development. Consecutive records with equal transaction ids then count as a transaction.
 	Transactions, AnyKind bool

@@ -31,11 +31,11 @@ func NewDebeziumWriter(config convert.Config, withSchema bool, database string) 
 	return &DebeziumWriter{codec: codec, encoder: encoder}, err
 }
 
-// Envelope returns the envelope of a message with one row. Equal messages give equal bytes, so a retry
-// sends the same message.
+// Envelope returns the envelope of a truncation, or of a message with one row. Equal messages give
+// equal bytes, so a retry sends the same message.
 func (w *DebeziumWriter) Envelope(m *kafka.Fetched) ([]byte, error) {
 	defer w.codec.Recycle()
-	decoded, err := w.codec.Decode(m)
+	decoded, err := w.codec.DecodeForReceiver(m)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func (w *DebeziumWriter) Envelope(m *kafka.Fetched) ([]byte, error) {
 		return nil, errors.New("the message is not the Canal JSON of one change")
 	}
 	c := &decoded.Changes[0]
-	hasOldRow := len(c.Old().Unknown) == 0
+	hasOldRow := c.Op == Update && len(c.Old().Unknown) == 0
 
 	records, err := w.codec.decoder.Decode(nil, *m)
 	if err != nil {

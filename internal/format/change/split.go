@@ -96,17 +96,3 @@ func Split(m kafka.Fetched) []kafka.Fetched {
 	}
 	return out
 }
-
-// Truncation returns the Canal message that empties the table of a row's message. It returns nil for
-// another format.
-func Truncation(row []byte) []byte {
-	members := canalMembers(row)
-	if members == nil {
-		return nil
-	}
-	null := []byte("null")
-	return objectWith(members, map[string][]byte{
-		"data": null, "old": null, "mysqlType": null, "sqlType": null, "pkNames": null,
-		"isDdl": []byte("true"), "type": []byte(`"TRUNCATE"`),
-	})
-}

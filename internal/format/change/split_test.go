@@ -34,8 +34,9 @@ func TestSplitKeepsTheChanges(t *testing.T) {
 			t.Errorf("row %d: %s", i, part.Value)
 		}
 	}
-	if decoded, err := codec.Decode(&kafka.Fetched{Topic: "t", Value: Truncation(m.Value)}); !decoded.Truncate {
-		t.Errorf("%s is no truncation: %v", Truncation(m.Value), err)
+	truncation, _ := codec.Truncation(&m, &whole.Changes[0], "t")
+	if decoded, err := codec.Decode(&kafka.Fetched{Topic: "t", Value: truncation}); !decoded.Truncate {
+		t.Errorf("%s is no truncation: %v", truncation, err)
 	}
 }
 

@@ -1,5 +1,7 @@
 package tableevent
 
+import "github.com/millrace/millrace/internal/kafka"
+
 // These headers mark the parts of a stream's message that a step has chosen. A target of events
 // leaves such parts unchanged, and removes the marks. Their value is "true".
 const (
@@ -18,3 +20,18 @@ const (
 	// TruncationCopiesHeader has the number of these copies.
 	TruncationCopiesHeader = "millrace.truncation.copies"
 )
+
+// IsTruncation reports whether headers belong to the message of a truncation.
+func IsTruncation(headers []kafka.Header) bool { return Has(headers, TruncationHeader) }
+
+// TruncationHeaders returns the headers of the message for an event that empties the table with a topic.
+func (e *Event) TruncationHeaders(topic string) []kafka.Header {
+	headers := []kafka.Header{{Key: TruncationHeader, Value: []byte(topic)}}
+	if e.Transaction != "" {
+		headers = append(headers, kafka.Header{Key: TransactionHeader, Value: []byte(e.Transaction)})
+	}
+	if e.Context != "" {
+		headers = append(headers, kafka.Header{Key: ContextHeader, Value: []byte(e.Context)})
+	}
+	return headers
+}

@@ -16,10 +16,12 @@ const (
 	// SnapshotHeader marks the rows of a snapshot. Its value is "true".
 	SnapshotHeader = "snapshot"
 	// SampleMark is the header that tells a function that a row is invented. Its value is "true",
-	// or SampleOfLoad or SampleOfNarrowLoad if the event ends a load for all or some sinks.
+	// or SampleOfLoad or SampleOfNarrowLoad if the event ends a load for all or some sinks, or
+	// SampleOfTruncation.
 	SampleMark         = "millrace.sample"
 	SampleOfLoad       = "load"
 	SampleOfNarrowLoad = "narrow-load"
+	SampleOfTruncation = "truncation"
 )
 
 // commitEvent is the event that follows the last record of one or more source transactions.

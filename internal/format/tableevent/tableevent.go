@@ -83,6 +83,11 @@ func (s *Sample) Row(m kafka.Fetched) kafka.Fetched {
 // to a transaction of the source.
 func (e *Event) Empties() bool { return e.Kind == connectors.TableReloadBegun && e.Cause != "" }
 
+// EndsTruncation reports whether the event follows one for which Empties is true.
+func (e *Event) EndsTruncation() bool {
+	return e.Kind == connectors.TableReloadEnded && e.Cause == connectors.CauseTruncated
+}
+
 // Summary describes a message for which Is reports true, for people: "reload-begun shop.orders".
 func Summary(m *kafka.Fetched) string {
 	if IsCommit(m) {

@@ -95,11 +95,8 @@ func (t Target) checkEvents(path string) error {
 const truncationsSend, truncationsOmit = "send", "omit"
 
 func (t Target) checkTruncations(path string) error {
-	switch can := t.Endpoint.Target; {
-	case t.Truncations != "" && !can.Events:
+	if t.Truncations != "" && !t.Endpoint.Target.Events {
 		return invalid(path, "only targets of events have this key; a copy follows its table")
-	case t.Truncations == truncationsSend && can.Effects:
-		return invalid(path, "HTTP endpoints, notifications and functions get no truncations; remove the key")
 	}
 	return CheckChoice(path, t.Truncations, truncationsSend, truncationsOmit)
 }
@@ -163,8 +160,11 @@ func (t Target) AllSteps(source string) []Step {
 // EventConfig completes the keys of the sink of a target of events.
 func (t Target) EventConfig(c Settings) Settings {
 	c[config.StreamEvents] = "true"
-	if !t.Endpoint.Target.Effects && t.Truncations != truncationsOmit && t.Format == "" {
+	if t.Truncations != truncationsOmit {
 		c[config.StreamTruncations] = "true"
+	}
+	if t.Function != "" && t.Truncations == "" { // a handler may expect a row in each change
+		c[config.StreamUnhandled] = "true"
 	}
 	if t.Function == "" && t.OrderBy != nil {
 		c[KeySinkOrder] = strings.Join(t.OrderBy, ",")
@@ -222,8 +222,6 @@ func (d *Definition) checkFormat(path string, t Target) error {
 			"in its URL")
 	case t.TakesTransactions():
 		return invalid(path, "a function with per: transaction gets changes, and no messages; remove the key")
-	case t.Truncations == truncationsSend:
-		return invalid(path, "only Canal JSON has a message for truncations; remove truncations: send")
 	case slices.ContainsFunc(d.Sources, hasOtherFormat):
 		return invalid(path, "the sources must write Canal JSON; remove value.converter from their config")
 	}

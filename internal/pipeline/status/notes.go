@@ -168,7 +168,7 @@ func (o Observation) Notes(tables []api.PipelineTable) []string {
 			}
 		}
 		for _, p := range o.Reports[m.Name].Problems {
-			if p.Code == connectors.CodeChangesMissed {
+			if p.Code == connectors.CodeChangesMissed || p.Code == connectors.CodeTruncationOmitted {
 				notes = append(notes, m.Part+": "+p.Message)
 			}
 		}

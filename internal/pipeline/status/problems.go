@@ -92,6 +92,7 @@ func (o Observation) Concerns(m stored.Member) []health.Problem {
 	return slices.DeleteFunc(problems, func(p health.Problem) bool {
 		return p.Kind == health.Unassigned && p.Severity == health.Warning || removed[p.Table] ||
 			p.Code == connectors.CodeChangesMissed || p.Code == connectors.CodeAnswersDiffer ||
+			p.Code == connectors.CodeTruncationOmitted ||
 			o.matchesElsewhere(m, p) || o.isAnswered(m, p)
 	})
 }

@@ -1,0 +1,39 @@
+package sink
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/kafka"
+)
+
+// noteMissed applies a table event in a sink of events. It stores a finding if the event stands for
+// changes that the receiver has not got. Only the table's drop withdraws it, because no reload brings
+// these changes back.
+func (l *loop) noteMissed(ctx context.Context, tp kafka.TopicPartition, m *kafka.Fetched, e *tableEvent) error {
+	event := l.tables.ownEvent(*e.event)
+	found := &connectors.Finding{
+		Code: connectors.CodeChangesMissed, Table: event.Name,
+		Message: fmt.Sprintf("Before %s, table %s %s. The target has got no changes for that",
+			time.UnixMilli(m.TimestampMS).UTC().Format(time.DateTime+" MST"), event.Name, event.Cause),
+	}
+	if l.transactions != nil {
+		found.Message += ", so the function may have got incomplete transactions"
+	}
+	switch {
+	case event.Empties() && !e.hasMessage:
+		found.Code = connectors.CodeTruncationOmitted
+		return l.findings.noteTruncation(ctx, tp, &event.TableEvent, found)
+	case event.Empties() && l.Settings.TruncationsUnhandled:
+		found.Fix = "let the function handle the operation truncate, and give its target truncations: send. " +
+			"If it needs no truncations, set truncations: omit"
+		return l.findings.noteTruncation(ctx, tp, &event.TableEvent, found)
+	case event.Kind != connectors.TableReloadEnded:
+		return l.findings.set(ctx, tp, &event.TableEvent, nil)
+	case event.Cause == "" || event.EndsTruncation():
+		return nil
+	}
+	return l.findings.set(ctx, tp, &event.TableEvent, found)
+}
