@@ -41,6 +41,8 @@ type changeRunner struct {
 	isMapping bool
 	// ignoresBefore marks a mapping that reads no old values.
 	ignoresBefore bool
+	// mayRead reports whether the handler may read a column. It is nil if it may read all.
+	mayRead func(column string) bool
 	// oldRows is nil unless the handler also gets old rows.
 	oldRows *oldRowPolicy
 	// effects is nil unless contracts or comparisons need the handler's changed columns.
@@ -219,7 +221,7 @@ func (c *changeCall) addChange(m *kafka.Fetched, p *pending, nth int) (err error
 	p.sent = len(c.batch.Changes)
 	sent := c.sent.New()
 	sent.Op, sent.Schema, sent.Table, sent.Sample = p.Op, p.Table.Database, p.Table.Name, sample
-	sent.Key, sent.Row = p.Key, p.Row
+	sent.Key, sent.Row = p.Key, c.withLostValues(m, p.Change)
 	if p.Op == change.Update && !c.ignoresBefore {
 		sent.Before = p.OldRow()
 	} else if p.Op == change.Delete && c.destination {
@@ -379,6 +381,7 @@ func (c *changeCall) addResult(o *pipe.Outcome, m *kafka.Fetched, p pending, r *
 	}
 	for _, x := range r.Changes {
 		result := change.Result{Op: x.Op, Table: cmp.Or(x.Table, p.Table.Name), Key: x.Key, Row: x.Row}
+		c.dropGuesses(m, p.Change, &result)
 		if err := c.checkDeletes(m, p.Change, &result, x.Topic); err != nil {
 			return err
 		}

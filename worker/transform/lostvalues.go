@@ -1,0 +1,57 @@
+package transform
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/kafka"
+)
+
+// A source can fail to look up a value that its log lacks, because the row is gone by then. A step
+// that expects the column would stop its table. So it gets NULL there, and its result loses all that
+// it may have computed from this NULL.
+
+// lostColumns returns the columns that a change lacks after a failed look-up.
+func lostColumns(m *kafka.Fetched, c *change.Change) (names []string) {
+	if c.Op == change.Delete || len(c.Row) == len(c.Table.Columns) ||
+		!tableevent.Has(m.Headers, connectors.EventsOnlyHeader) {
+		return nil
+	}
+	for i := range c.Table.Columns {
+		if name := c.Table.Columns[i].Name; c.Row.Get(name) == nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// withLostValues returns a change's row with NULL in its lost columns, if the step may read one.
+func (r *changeRunner) withLostValues(m *kafka.Fetched, c *change.Change) change.Row {
+	lost := lostColumns(m, c)
+	if r.destination || r.mayRead != nil && !slices.ContainsFunc(lost, r.mayRead) {
+		return c.Row
+	}
+	row := slices.Clip(c.Row)
+	for _, name := range lost {
+		row = append(row, &change.Field{Name: name})
+	}
+	return row
+}
+
+// dropGuesses reduces the result of such a row to its key and the values that the row had.
+func (r *changeRunner) dropGuesses(m *kafka.Fetched, from *change.Change, result *change.Result) {
+	if len(r.withLostValues(m, from)) == len(from.Row) {
+		return
+	}
+	isGuess := func(f *change.Field) bool {
+		isOrigin := func(given *change.Field) bool {
+			isRenamed := len(f.Value) > 0 // NULL and empty values are the usual results of a guess
+			return (given.Name == f.Name || isRenamed) && given.Type == f.Type && bytes.Equal(given.Value, f.Value)
+		}
+		return !slices.Contains(result.Key, f.Name) && !slices.ContainsFunc(from.Row, isOrigin)
+	}
+	result.Row = slices.DeleteFunc(slices.Clone(result.Row), isGuess)
+}
