@@ -236,6 +236,8 @@ func readOne(b []byte, r *transformv1.Result) error {
 			r.RetryAfterMs = int64(v)
 		case 7:
 			r.Late = v != 0
+		case 8:
+			r.Ignore = v != 0
 		}
 		return err
 	})

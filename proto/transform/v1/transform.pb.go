@@ -53,7 +53,7 @@ const (
 	Action_ACTION_KEEP Action = 1
 	// The record is replaced by records: one (changed or routed) or many (split), in that order.
 	Action_ACTION_REPLACE Action = 2
-	// The record is left out, and counted.
+	// The record is left out, and counted. If it updates a row, the row leaves the copies, unless the result has ignore.
 	Action_ACTION_DROP Action = 3
 	// The record can't be handled: reason says why. The task's errors.tolerance decides what happens.
 	Action_ACTION_FAIL Action = 4
@@ -1221,7 +1221,9 @@ type Result struct {
 	// With retriable: the shortest wait before the retry, such as a service's Retry-After.
 	RetryAfterMs int64 `protobuf:"varint,6,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
 	// With retriable: the handler has exceeded Configure.change_timeout_ms. The worker supplies the reason.
-	Late          bool `protobuf:"varint,7,opt,name=late,proto3" json:"late,omitempty"`
+	Late bool `protobuf:"varint,7,opt,name=late,proto3" json:"late,omitempty"`
+	// With DROP: only this change is left out, and the copies keep the row as they have it.
+	Ignore        bool `protobuf:"varint,8,opt,name=ignore,proto3" json:"ignore,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1301,6 +1303,13 @@ func (x *Result) GetRetryAfterMs() int64 {
 func (x *Result) GetLate() bool {
 	if x != nil {
 		return x.Late
+	}
+	return false
+}
+
+func (x *Result) GetIgnore() bool {
+	if x != nil {
+		return x.Ignore
 	}
 	return false
 }
@@ -1707,13 +1716,16 @@ type Change struct {
 	Transaction string `protobuf:"bytes,12,opt,name=transaction,proto3" json:"transaction,omitempty"`
 	// The commit time in ms since the Unix epoch. 0 if it is unknown, and for rows that do not come from the log.
 	CommitTimeMs int64 `protobuf:"varint,13,opt,name=commit_time_ms,json=commitTimeMs,proto3" json:"commit_time_ms,omitempty"`
-	// The columns that an update may have changed. A column with an unknown old value is among them. Empty for inserts,
-	// which change all of their columns, and for deletes.
+	// The columns that an update may have changed, including those in unknown. Empty for inserts, which change all of
+	// their columns, and for deletes.
 	Changed []string `protobuf:"bytes,14,rep,name=changed,proto3" json:"changed,omitempty"`
 	// The JSON object that the application has attached to the transaction, or empty.
 	Context []byte `protobuf:"bytes,15,opt,name=context,proto3" json:"context,omitempty"`
 	// The W3C trace context of this call, if the change is traced. It differs between retries.
-	Traceparent   string `protobuf:"bytes,16,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	Traceparent string `protobuf:"bytes,16,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	// The columns of changed that may also be unchanged, because their old values are unknown, in the same order. A
+	// function should fail the change if its result depends on that.
+	Unknown       []string `protobuf:"bytes,17,rep,name=unknown,proto3" json:"unknown,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1858,6 +1870,13 @@ func (x *Change) GetTraceparent() string {
 		return x.Traceparent
 	}
 	return ""
+}
+
+func (x *Change) GetUnknown() []string {
+	if x != nil {
+		return x.Unknown
+	}
+	return nil
 }
 
 // Field is a column's value.
@@ -2166,7 +2185,9 @@ type ChangeResult struct {
 	RetryAfterMs int64 `protobuf:"varint,7,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
 	Late         bool  `protobuf:"varint,8,opt,name=late,proto3" json:"late,omitempty"`
 	// Rows for the pipeline's reports. The worker reads only their field row, and ignores them with FAIL.
-	Reports       []*Change `protobuf:"bytes,9,rep,name=reports,proto3" json:"reports,omitempty"`
+	Reports []*Change `protobuf:"bytes,9,rep,name=reports,proto3" json:"reports,omitempty"`
+	// As in Result.
+	Ignore        bool `protobuf:"varint,10,opt,name=ignore,proto3" json:"ignore,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2262,6 +2283,13 @@ func (x *ChangeResult) GetReports() []*Change {
 		return x.Reports
 	}
 	return nil
+}
+
+func (x *ChangeResult) GetIgnore() bool {
+	if x != nil {
+		return x.Ignore
+	}
+	return false
 }
 
 type StateUpdate struct {
@@ -2399,7 +2427,7 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x127\n" +
 	"\aresults\x18\x02 \x03(\v2\x1d.millrace.transform.v1.ResultR\aresults\x12&\n" +
 	"\x0fhandler_time_ns\x18\x03 \x01(\x03R\rhandlerTimeNs\x12\x14\n" +
-	"\x05stuck\x18\x04 \x01(\bR\x05stuck\"\x84\x02\n" +
+	"\x05stuck\x18\x04 \x01(\bR\x05stuck\"\x9c\x02\n" +
 	"\x06Result\x125\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x1d.millrace.transform.v1.ActionR\x06action\x12=\n" +
 	"\arecords\x18\x02 \x03(\v2#.millrace.transform.v1.OutputRecordR\arecords\x12\x16\n" +
@@ -2407,7 +2435,8 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\tretriable\x18\x04 \x01(\bR\tretriable\x12\x14\n" +
 	"\x05trace\x18\x05 \x01(\tR\x05trace\x12$\n" +
 	"\x0eretry_after_ms\x18\x06 \x01(\x03R\fretryAfterMs\x12\x12\n" +
-	"\x04late\x18\a \x01(\bR\x04late\"\xc4\x01\n" +
+	"\x04late\x18\a \x01(\bR\x04late\x12\x16\n" +
+	"\x06ignore\x18\b \x01(\bR\x06ignore\"\xc4\x01\n" +
 	"\fOutputRecord\x12\x15\n" +
 	"\x03key\x18\x01 \x01(\fH\x00R\x03key\x88\x01\x01\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\fH\x01R\x05value\x88\x01\x01\x127\n" +
@@ -2442,7 +2471,7 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\bcontexts\x18\t \x03(\fR\bcontexts\x12'\n" +
 	"\x0fcontext_indexes\x18\n" +
 	" \x03(\rR\x0econtextIndexes\x12\"\n" +
-	"\ftraceparents\x18\v \x03(\tR\ftraceparents\"\xc8\x03\n" +
+	"\ftraceparents\x18\v \x03(\tR\ftraceparents\"\xe2\x03\n" +
 	"\x06Change\x12\x0e\n" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12\x10\n" +
@@ -2460,7 +2489,8 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x0ecommit_time_ms\x18\r \x01(\x03R\fcommitTimeMs\x12\x18\n" +
 	"\achanged\x18\x0e \x03(\tR\achanged\x12\x18\n" +
 	"\acontext\x18\x0f \x01(\fR\acontext\x12 \n" +
-	"\vtraceparent\x18\x10 \x01(\tR\vtraceparent\"b\n" +
+	"\vtraceparent\x18\x10 \x01(\tR\vtraceparent\x12\x18\n" +
+	"\aunknown\x18\x11 \x03(\tR\aunknown\"b\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x1b.millrace.transform.v1.TypeR\x04type\x12\x14\n" +
@@ -2481,7 +2511,7 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\fEditedColumn\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x1b.millrace.transform.v1.TypeR\x04type\x12\x16\n" +
-	"\x06remove\x18\x03 \x01(\bR\x06remove\"\xf7\x02\n" +
+	"\x06remove\x18\x03 \x01(\bR\x06remove\"\x8f\x03\n" +
 	"\fChangeResult\x125\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x1d.millrace.transform.v1.ActionR\x06action\x127\n" +
 	"\achanges\x18\x02 \x03(\v2\x1d.millrace.transform.v1.ChangeR\achanges\x12\x16\n" +
@@ -2491,7 +2521,9 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x05trace\x18\x06 \x01(\tR\x05trace\x12$\n" +
 	"\x0eretry_after_ms\x18\a \x01(\x03R\fretryAfterMs\x12\x12\n" +
 	"\x04late\x18\b \x01(\bR\x04late\x127\n" +
-	"\areports\x18\t \x03(\v2\x1d.millrace.transform.v1.ChangeR\areports\":\n" +
+	"\areports\x18\t \x03(\v2\x1d.millrace.transform.v1.ChangeR\areports\x12\x16\n" +
+	"\x06ignore\x18\n" +
+	" \x01(\bR\x06ignore\":\n" +
 	"\vStateUpdate\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\x03R\x05ttlMs*g\n" +

@@ -213,7 +213,7 @@ class BatchResult(_message.Message):
     def __init__(self, id: _Optional[int] = ..., results: _Optional[_Iterable[_Union[Result, _Mapping]]] = ..., handler_time_ns: _Optional[int] = ..., stuck: _Optional[bool] = ...) -> None: ...
 
 class Result(_message.Message):
-    __slots__ = ("action", "records", "reason", "retriable", "trace", "retry_after_ms", "late")
+    __slots__ = ("action", "records", "reason", "retriable", "trace", "retry_after_ms", "late", "ignore")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
@@ -221,6 +221,7 @@ class Result(_message.Message):
     TRACE_FIELD_NUMBER: _ClassVar[int]
     RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
     LATE_FIELD_NUMBER: _ClassVar[int]
+    IGNORE_FIELD_NUMBER: _ClassVar[int]
     action: Action
     records: _containers.RepeatedCompositeFieldContainer[OutputRecord]
     reason: str
@@ -228,7 +229,8 @@ class Result(_message.Message):
     trace: str
     retry_after_ms: int
     late: bool
-    def __init__(self, action: _Optional[_Union[Action, str]] = ..., records: _Optional[_Iterable[_Union[OutputRecord, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: _Optional[bool] = ..., trace: _Optional[str] = ..., retry_after_ms: _Optional[int] = ..., late: _Optional[bool] = ...) -> None: ...
+    ignore: bool
+    def __init__(self, action: _Optional[_Union[Action, str]] = ..., records: _Optional[_Iterable[_Union[OutputRecord, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: _Optional[bool] = ..., trace: _Optional[str] = ..., retry_after_ms: _Optional[int] = ..., late: _Optional[bool] = ..., ignore: _Optional[bool] = ...) -> None: ...
 
 class OutputRecord(_message.Message):
     __slots__ = ("key", "value", "headers", "topic", "timestamp_ms")
@@ -299,7 +301,7 @@ class PackedChanges(_message.Message):
     def __init__(self, shapes_kept: _Optional[int] = ..., new_shapes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., shapes: _Optional[_Iterable[int]] = ..., groups: _Optional[_Iterable[int]] = ..., commit_times_ms: _Optional[_Iterable[int]] = ..., values: _Optional[bytes] = ..., ends: _Optional[_Iterable[int]] = ..., nulls: _Optional[bytes] = ..., contexts: _Optional[_Iterable[bytes]] = ..., context_indexes: _Optional[_Iterable[int]] = ..., traceparents: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Change(_message.Message):
-    __slots__ = ("op", "table", "key", "row", "topic", "before", "id", "schema", "sample", "group", "origin", "transaction", "commit_time_ms", "changed", "context", "traceparent")
+    __slots__ = ("op", "table", "key", "row", "topic", "before", "id", "schema", "sample", "group", "origin", "transaction", "commit_time_ms", "changed", "context", "traceparent", "unknown")
     OP_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
@@ -316,6 +318,7 @@ class Change(_message.Message):
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     CONTEXT_FIELD_NUMBER: _ClassVar[int]
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
+    UNKNOWN_FIELD_NUMBER: _ClassVar[int]
     op: str
     table: str
     key: _containers.RepeatedScalarFieldContainer[str]
@@ -332,7 +335,8 @@ class Change(_message.Message):
     changed: _containers.RepeatedScalarFieldContainer[str]
     context: bytes
     traceparent: str
-    def __init__(self, op: _Optional[str] = ..., table: _Optional[str] = ..., key: _Optional[_Iterable[str]] = ..., row: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., topic: _Optional[str] = ..., before: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., id: _Optional[str] = ..., schema: _Optional[str] = ..., sample: _Optional[bool] = ..., group: _Optional[int] = ..., origin: _Optional[str] = ..., transaction: _Optional[str] = ..., commit_time_ms: _Optional[int] = ..., changed: _Optional[_Iterable[str]] = ..., context: _Optional[bytes] = ..., traceparent: _Optional[str] = ...) -> None: ...
+    unknown: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, op: _Optional[str] = ..., table: _Optional[str] = ..., key: _Optional[_Iterable[str]] = ..., row: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., topic: _Optional[str] = ..., before: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., id: _Optional[str] = ..., schema: _Optional[str] = ..., sample: _Optional[bool] = ..., group: _Optional[int] = ..., origin: _Optional[str] = ..., transaction: _Optional[str] = ..., commit_time_ms: _Optional[int] = ..., changed: _Optional[_Iterable[str]] = ..., context: _Optional[bytes] = ..., traceparent: _Optional[str] = ..., unknown: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Field(_message.Message):
     __slots__ = ("name", "type", "value")
@@ -385,7 +389,7 @@ class EditedColumn(_message.Message):
     def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Type, str]] = ..., remove: _Optional[bool] = ...) -> None: ...
 
 class ChangeResult(_message.Message):
-    __slots__ = ("action", "changes", "reason", "retriable", "state", "trace", "retry_after_ms", "late", "reports")
+    __slots__ = ("action", "changes", "reason", "retriable", "state", "trace", "retry_after_ms", "late", "reports", "ignore")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
@@ -395,6 +399,7 @@ class ChangeResult(_message.Message):
     RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
     LATE_FIELD_NUMBER: _ClassVar[int]
     REPORTS_FIELD_NUMBER: _ClassVar[int]
+    IGNORE_FIELD_NUMBER: _ClassVar[int]
     action: Action
     changes: _containers.RepeatedCompositeFieldContainer[Change]
     reason: str
@@ -404,7 +409,8 @@ class ChangeResult(_message.Message):
     retry_after_ms: int
     late: bool
     reports: _containers.RepeatedCompositeFieldContainer[Change]
-    def __init__(self, action: _Optional[_Union[Action, str]] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: _Optional[bool] = ..., state: _Optional[_Union[StateUpdate, _Mapping]] = ..., trace: _Optional[str] = ..., retry_after_ms: _Optional[int] = ..., late: _Optional[bool] = ..., reports: _Optional[_Iterable[_Union[Change, _Mapping]]] = ...) -> None: ...
+    ignore: bool
+    def __init__(self, action: _Optional[_Union[Action, str]] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: _Optional[bool] = ..., state: _Optional[_Union[StateUpdate, _Mapping]] = ..., trace: _Optional[str] = ..., retry_after_ms: _Optional[int] = ..., late: _Optional[bool] = ..., reports: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., ignore: _Optional[bool] = ...) -> None: ...
 
 class StateUpdate(_message.Message):
     __slots__ = ("value", "ttl_ms")
