@@ -67,6 +67,9 @@ func (x *expressions) describe(v configdef.Values) (list []connectors.Template) 
 	for i, t := range []*mapping.Template{x.title, x.text, x.key, x.body, x.to} {
 		if t != nil {
 			add(names[i], t.Usage())
+			if old := t.DecisiveOld(); len(old) > 0 {
+				add(Condition, exprcolumns.Usage{Old: old})
+			}
 		}
 	}
 	add(Condition, exprcolumns.Analyze(v.String(Condition)))

@@ -33,3 +33,22 @@ func TestUnknownOldValuesInTexts(t *testing.T) {
 		}
 	}
 }
+
+func TestTemplateDoesNotGuessAtUnknownOldValue(t *testing.T) {
+	t.Parallel()
+	table := &record.Table{Name: "t", Key: []int{0}, Columns: []record.Column{{Name: "id"}, {Name: "n"}}}
+	row := record.Row{record.Int(1), record.Int(9)}
+	r := record.Record{Headers: []record.Header{record.TextHeader(changedHeader, "*")}}
+	e := newEvent(&r, &record.ChangeEvent{Table: table, Op: record.OpUpdate, Before: row, After: row}, nil)
+	for condition, fails := range map[string]bool{
+		`"n" in changed`: true, `before.n != row.n`: true, `"id" in changed`: false,
+		`has(before.n) && before.n > 1`: false,
+	} {
+		v, _ := spec.Parse(map[string]string{Channel: "slack", Template: "a{{if " + condition + "}}b{{end}}"})
+		x, _ := compile(v)
+		got, err := x.fill(t.Context(), &message{event: e, Count: 1, Events: []*event{e}})
+		if (err != nil) != fails || !fails && got.text != "a" {
+			t.Errorf("%s: got %q, %v", condition, got.text, err)
+		}
+	}
+}

@@ -9,10 +9,16 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/interpreter"
+
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // Condition is a compiled expression that is true or false.
-type Condition struct{ program cel.Program }
+type Condition struct {
+	program cel.Program
+	// whole is exprcolumns.Usage.Whole.
+	whole []string
+}
 
 // ErrOpen: a condition can't be answered, for a value in it is null or of another type than what it is compared with.
 var ErrOpen = errors.New("the expression compares values of types that cannot be compared")
@@ -31,14 +37,16 @@ func CompileCondition(text string, names Names, costMax uint64) (*Condition, err
 		return nil, fmt.Errorf("the expression returns a %s; a condition must return true or false", t)
 	}
 	p, err := program(env, checked, costMax)
-	return &Condition{p}, err
+	return &Condition{program: p, whole: exprcolumns.Analyze(text).Whole}, err
 }
 
-// True evaluates the condition. The names are members of a JSON object.
+// True evaluates the condition. The names are members of a JSON object. The error is an
+// *UnknownOldError if the result depends on a column in the member unknown.
 func (c *Condition) True(ctx context.Context, values []byte) (bool, error) {
-	v, err := evaluate(ctx, c.program, members(values), "the condition needs too many steps")
-	if err != nil {
-		if noOverload(err) {
+	g := &gaps{whole: c.whole}
+	v, err := evaluate(ctx, c.program, changeMembers{members(values), g}, "the condition needs too many steps")
+	if err = g.blame(err); err != nil {
+		if g.needed == nil && noOverload(err) {
 			return false, fmt.Errorf("%w: %w", ErrOpen, err)
 		}
 		return false, err

@@ -16,6 +16,7 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/interpreter"
 )
 
 // Template is text with expressions in it: {{e}}, {{if e}}…{{else if e}}…{{else}}…{{end}} and {{for x in e}}…{{end}}.
@@ -26,6 +27,8 @@ type Template struct {
 	names            []string
 	// expression is the translation.
 	expression string
+	// whole is exprcolumns.Usage.Whole, and conditions are the expressions of its {{if}}.
+	whole, conditions []string
 }
 
 // Encoding is how values are written into a template's text, so that none of them is taken for a part of it.
@@ -61,7 +64,8 @@ func CompileTemplate(source string, names Names, encoding Encoding, costMax uint
 	if err != nil {
 		return nil, err
 	}
-	out := &Template{expression: t.out.String()}
+	out := &Template{expression: t.out.String(), conditions: t.conditions}
+	out.whole = out.Usage().Whole
 	for _, r := range checked.NativeRep().ReferenceMap() {
 		out.names = append(out.names, r.Name)
 	}
@@ -83,19 +87,22 @@ func (t *Template) Uses(names ...string) bool {
 
 // Render fills the template in. The names are members of a JSON object.
 func (t *Template) Render(ctx context.Context, values []byte) (string, error) {
-	return render(ctx, t.program, values)
+	return render(ctx, t.program, members(values))
 }
 
 // Unknown stands for a value that a change lacks.
 const Unknown = "(unknown)"
 
 // RenderPartial is Render for values that include Unknown. A failed calculation shows Unknown too.
+// The error is an *UnknownOldError if an {{if}} depends on such a value.
 func (t *Template) RenderPartial(ctx context.Context, values []byte) (string, error) {
-	return render(ctx, t.partial, values)
+	g := &gaps{whole: t.whole, showsWhole: true}
+	text, err := render(ctx, t.partial, changeMembers{members(values), g})
+	return text, g.blame(err)
 }
 
-func render(ctx context.Context, p cel.Program, values []byte) (string, error) {
-	v, err := evaluate(ctx, p, members(values), "the template needs too many steps")
+func render(ctx context.Context, p cel.Program, values interpreter.Activation) (string, error) {
+	v, err := evaluate(ctx, p, values, "the template needs too many steps")
 	if err != nil {
 		return "", err
 	}
@@ -110,6 +117,8 @@ type translation struct {
 	out      strings.Builder
 	lines    []line   // of out
 	open     []string // blocks that have not ended: if, else or for
+	// conditions are the expressions of its {{if}}.
+	conditions []string
 	// For JSON: whether the text has come into quotes, and what the text is when values are left out.
 	inside   bool
 	skeleton strings.Builder
@@ -231,6 +240,9 @@ func (t *translation) try(at int, text string) error {
 		if err = t.expression("(", at+m[8], part(4), ").map("+part(3)+", ["); err == nil {
 			t.open = append(t.open, "for")
 		}
+	}
+	if err == nil && part(1) != "" {
+		t.conditions = append(t.conditions, part(2))
 	}
 	return err
 }

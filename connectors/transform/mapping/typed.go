@@ -31,8 +31,11 @@ type Change struct {
 	CommitTime  time.Time
 	// Context is the JSON object of the transaction, or nil.
 	Context []byte
-	// Changed names the columns that may have changed.
-	Changed []string
+	// Changed names the columns that may have changed, and Unknown those of them that may also be
+	// unchanged.
+	Changed, Unknown []string
+	// UnknownOld names the columns whose old values are unknown.
+	UnknownOld []string
 }
 
 // Column is a typed value of a row.
@@ -127,6 +130,7 @@ func (m *Mapping) AppendRow(ctx context.Context, dst []Column, c *Change) (_ Act
 	defer memory.release()
 	vars := &memory.variables
 	vars.change, vars.row = c, rowValue(memory, c.Row)
+	vars.gaps = gaps{whole: m.usage.Whole}
 	var v ref.Val
 	if m.uncounted != nil && c.size() <= m.uncountedBytes {
 		v, _, err = m.uncounted.Eval(vars)
@@ -134,6 +138,8 @@ func (m *Mapping) AppendRow(ctx context.Context, dst []Column, c *Change) (_ Act
 		v, err = evaluate(ctx, m.program, vars, "the mapping needs more steps than transform.mapping.cost.max")
 	}
 	switch given, _ := vars.row.(*object); {
+	case err != nil && vars.gaps.needed != nil:
+		return 0, nil, vars.gaps.needed
 	case err != nil && given != nil && slices.Contains(m.usage.Required, given.missed):
 		return 0, nil, &MissingColumnError{Column: given.missed, cause: err}
 	case err != nil:
@@ -165,6 +171,7 @@ type rowVariables struct {
 	change *Change
 	row    ref.Val
 	before ref.Val // nil until it is read
+	gaps   gaps
 }
 
 // Parent implements interpreter.Activation.
@@ -185,7 +192,7 @@ func (v *rowVariables) ResolveName(name string) (any, bool) {
 		return rowValue(nil, c.Key), true
 	case "before":
 		if v.before == nil {
-			v.before = rowValue(nil, c.Before)
+			v.before = v.gaps.hide(name, rowValue(nil, c.Before), c.UnknownOld)
 		}
 		return v.before, true
 	case "origin":
@@ -202,7 +209,7 @@ func (v *rowVariables) ResolveName(name string) (any, bool) {
 		}
 		return types.Timestamp{Time: c.CommitTime}, true
 	case "changed":
-		return types.NewStringList(types.DefaultTypeAdapter, c.Changed), true
+		return v.gaps.hide(name, types.NewStringList(types.DefaultTypeAdapter, c.Changed), c.Unknown), true
 	}
 	return nil, false
 }

@@ -33,6 +33,15 @@ func ChoosesTopic(text string) (chooses bool) {
 // Usage describes the use that the template makes of columns.
 func (t *Template) Usage() exprcolumns.Usage { return exprcolumns.Analyze(t.expression) }
 
+// DecisiveOld returns the columns whose old values an {{if}} of the template reads without a test.
+func (t *Template) DecisiveOld() (columns []string) {
+	usage := t.Usage()
+	for _, condition := range t.conditions {
+		columns = append(columns, exprcolumns.Analyze(condition).Old...)
+	}
+	return slices.DeleteFunc(columns, func(name string) bool { return slices.Contains(usage.Optional, name) })
+}
+
 // IsDeterministic reports whether a valid mapping gives the same result for a row in each change
 // and each load. A record mapping must change its rows only through value.rows.
 func IsDeterministic(text string) bool {

@@ -21,8 +21,6 @@ const whenCostMax = 1_000_000
 // When is a condition that selects changes. A nil When selects all.
 type When struct {
 	condition *Condition
-	// ReadsBefore is true if it reads before, and NeedsOldValues if it reads before or changed.
-	ReadsBefore, NeedsOldValues bool
 	// Columns are the columns that it requires.
 	Columns []string
 	usage   exprcolumns.Usage
@@ -40,6 +38,10 @@ type WhenInput struct {
 	Changed []string        `json:"changed"`
 	Row     json.RawMessage `json:"row"`
 	Before  json.RawMessage `json:"before"`
+	// Unknown names the columns whose old values are unknown, and Differs those of them that have
+	// certainly changed.
+	Unknown []string `json:"unknown,omitempty"`
+	Differs []string `json:"differs,omitempty"`
 	// Transaction and Context are empty if the change has none.
 	Transaction string          `json:"transaction"`
 	Context     json.RawMessage `json:"context"`
@@ -60,10 +62,7 @@ func CompileWhen(text string) (*When, error) {
 		return nil, err
 	}
 	usage := exprcolumns.Analyze(text)
-	w := &When{
-		condition: condition, usage: usage, Columns: usage.Required,
-		ReadsBefore: usage.Uses("before"), NeedsOldValues: usage.NeedsOldValues(),
-	}
+	w := &When{condition: condition, usage: usage, Columns: usage.Required}
 	ast.PreOrderVisit(exprcolumns.Parse(text), ast.NewExprVisitor(func(e ast.Expr) {
 		if call := e.AsCall(); call.FunctionName() == "_==_" || call.FunctionName() == "_!=_" {
 			err = cmp.Or(err, checkValue(call.Args()[0], call.Args()[1]), checkValue(call.Args()[1], call.Args()[0]))

@@ -7,6 +7,7 @@
 package exprcolumns
 
 import (
+	"maps"
 	"slices"
 
 	"cel.dev/cel-go/common"
@@ -34,6 +35,8 @@ type Usage struct {
 	// these variables as a whole.
 	Old    []string
 	AllOld bool
+	// Whole are the variables that it uses as a whole, and not only through named columns.
+	Whole []string
 	// Compared has the constants with which it compares a column, as Go values.
 	Compared map[string][]any
 	// ContextMembers are the members of the transaction's context that it names.
@@ -93,6 +96,7 @@ func Analyze(text string) Usage {
 	}
 	var u Usage
 	reads := findReads(root, &u)
+	u.Whole = union(slices.Collect(maps.Values(reads.wholeUses)))
 	followResults(root, reads, &u)
 	for _, variable := range reads.wholeUses {
 		u.UsesAll = u.UsesAll || variable != "key" // the key's columns are known without a mention
