@@ -175,7 +175,7 @@ func shownChanges(changes []*transformv1.Change, records []*transformv1.Record) 
 // resultOf reads a function's response, which may be nil.
 func resultOf(answer *transformv1.ApplyResponse, isDestination bool) repeated {
 	out := repeated{Outcome: "passed"}
-	note := func(action transformv1.Action, reason string, retriable bool) {
+	note := func(action transformv1.Action, reason string, retriable, isIgnored bool) {
 		switch {
 		case out.Reason != "":
 		case action == transformv1.Action_ACTION_FAIL:
@@ -183,19 +183,21 @@ func resultOf(answer *transformv1.ApplyResponse, isDestination bool) repeated {
 			if retriable {
 				out.Outcome = "retry"
 			}
+		case isIgnored && !isDestination:
+			out.Outcome = "ignored"
 		case action == transformv1.Action_ACTION_DROP && !isDestination:
 			out.Outcome = "dropped"
 		}
 	}
 	for _, r := range answer.GetChanges().GetResults() {
-		note(r.Action, r.Reason, r.Retriable)
+		note(r.Action, r.Reason, r.Retriable, r.Ignore)
 		out.Output = append(out.Output, shownChanges(r.Changes, nil)...)
 		for _, report := range r.Reports {
 			out.Reports = append(out.Reports, change.Row(report.Row).AppendJSON(nil))
 		}
 	}
 	for _, r := range answer.GetResult().GetResults() {
-		note(r.Action, r.Reason, r.Retriable)
+		note(r.Action, r.Reason, r.Retriable, r.Ignore)
 		for _, made := range r.Records {
 			out.Output = append(out.Output, shownChange{Value: show(made.Value)})
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -139,6 +140,13 @@ func (s *Server) handleChange(ctx context.Context, in *transformv1.Change, state
 	}
 	result = &m.result
 	result.Action, result.Changes, result.State = transformv1.Action_ACTION_DROP, m.changes[:0], nil
+	result.Ignore = slices.ContainsFunc(changes, RowChange.Ignored)
+	if result.Ignore {
+		if len(changes) > 1 {
+			return nil, errIgnoreInList
+		}
+		changes = nil
+	}
 	for i := range changes {
 		made, out, fields, spare := &changes[i], &m.change, m.fields[:0], &m.edited
 		if i > 0 {

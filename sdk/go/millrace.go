@@ -36,6 +36,8 @@ type Record struct {
 
 	from string // the topic that it came from
 	id   string // empty if the place identifies it
+	// ignored marks the result of Ignore.
+	ignored bool
 }
 
 // ID returns an id that is the same in every retry. It is empty inside a source, where records have no offset yet.
@@ -89,8 +91,10 @@ type Function struct {
 	Init func(ctx context.Context, c Config) error
 	// Handle says what becomes of a record. Returning the record itself, unchanged, keeps it. ConfigOf(ctx) are the settings.
 	Handle func(ctx context.Context, r Record) ([]Record, error)
-	// OnChange, instead of Handle, gets the typed change of a row. It returns the change, several, or none to drop it.
-	// The context of both handlers is cancelled after function.change.timeout.ms, so pass it to requests.
+	// OnChange, instead of Handle, gets the typed change of a row. It returns the change, or
+	// several. None drops the row, which then leaves the copies. RowChange.Ignore leaves them as
+	// they are. The context of both handlers is cancelled after function.change.timeout.ms, so pass
+	// it to requests.
 	OnChange func(ctx context.Context, c RowChange) ([]RowChange, error)
 	// OnTransaction, instead of both, is the handler of a target with per: transaction. An error fails
 	// the whole transaction. With Concurrency, transactions that share no row run at the same time.
@@ -281,6 +285,12 @@ func (s *Server) one(ctx context.Context, in *transformv1.Record, was *original)
 	if len(out) == 0 {
 		return dropped
 	}
+	if slices.ContainsFunc(out, Record.Ignored) {
+		if len(out) > 1 {
+			return &transformv1.Result{Action: transformv1.Action_ACTION_FAIL, Reason: errIgnoreInList.Error()}
+		}
+		return ignored
+	}
 	if len(out) == 1 && was.same(&out[0]) {
 		return kept
 	}
@@ -301,6 +311,7 @@ func (s *Server) one(ctx context.Context, in *transformv1.Record, was *original)
 var (
 	kept    = &transformv1.Result{Action: transformv1.Action_ACTION_KEEP}
 	dropped = &transformv1.Result{Action: transformv1.Action_ACTION_DROP}
+	ignored = &transformv1.Result{Action: transformv1.Action_ACTION_DROP, Ignore: true}
 )
 
 // original is a record as it came. A handler may change the one that it gets in place, so this is a copy; to compare with it costs far less than to send

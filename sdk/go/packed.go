@@ -39,7 +39,7 @@ func (u *unpacker) unpack(p *transformv1.PackedChanges, shapes []*transformv1.Ch
 		s, c := shapes[p.Shapes[i]], &u.changes[i]
 		c.Op, c.Schema, c.Table, c.Key, c.Changed = s.Op, s.Schema, s.Table, s.Key, s.Changed
 		c.Origin, c.Sample, c.Group, c.CommitTimeMs = s.Origin, s.Sample, p.Groups[i], p.CommitTimesMs[i]
-		c.Id, c.Context, c.Traceparent = string(next()), nil, ""
+		c.Id, c.Context, c.Traceparent, c.Unknown = string(next()), nil, "", s.Unknown
 		if id := next(); string(id) != transaction {
 			transaction = string(id)
 		}

@@ -52,14 +52,16 @@ type RowChange struct {
 	// does not tell them, and for a snapshot.
 	Transaction string
 	CommitTime  time.Time
-	// Changed names the columns that may have changed, including those with an unknown old value. An
-	// insert changes all columns, and a delete none.
-	Changed []string
+	// Changed tells which columns have changed.
+	Changed ChangedColumns
 	// Context is the JSON object that the application has attached to the transaction, or nil. Its
 	// numbers are json.Number.
 	Context map[string]any
 	// Traceparent is the W3C trace context of this call. It is empty unless the change is traced.
 	Traceparent string
+
+	// ignored marks the result of Ignore.
+	ignored bool
 }
 
 // Snapshot reports whether the row comes from a load or a reload, or is a sample. Nothing has
@@ -87,13 +89,25 @@ func changeOf(in *transformv1.Change, given []any) (RowChange, []any) {
 			names = append(names, f.Name)
 		}
 	} else {
-		names = append(names, in.Changed...)
+		unknown := in.Unknown // in the order of Changed
+		for _, name := range in.Changed {
+			if len(unknown) > 0 && unknown[0] == name {
+				unknown = unknown[1:]
+			} else {
+				names = append(names, name)
+			}
+		}
+	}
+	knownEnd := len(names)
+	if len(in.Unknown) > 0 {
+		names = append(names, in.Unknown...)
+		c.Changed = ChangedColumns{Unknown: names[knownEnd:], schema: in.Schema, table: in.Table}
 	}
 	if keyEnd > 0 {
 		c.Key = names[:keyEnd:keyEnd]
 	}
-	if len(names) > keyEnd {
-		c.Changed = names[keyEnd:]
+	if knownEnd > keyEnd {
+		c.Changed.Known = names[keyEnd:knownEnd:knownEnd]
 	}
 	return c, given
 }

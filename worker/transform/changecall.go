@@ -52,10 +52,11 @@ func newChangeCaller(ctx context.Context, o *Options, options *transformv1.Chang
 	o.columns.share(codec)
 	k := &changeCaller{runner: changeRunner{
 		codec: codec, options: options, output: o.Output, enableDeletes: functionDeletes,
+		places: o.columns.sharedPlaces(), isDeterministic: options.Deterministic && !options.State,
 	}}
 	k.runner.destination = o.Destination || options.Transactions
 	if !k.runner.destination {
-		k.runner.oldRows = oldRowsOfFunction(o.OldRows, options)
+		k.runner.oldRows, k.runner.oldReaders = oldRowsOfFunction(o.OldRows, options), newOldRowPolicy(o.OldRows)
 	}
 	if !k.runner.destination {
 		k.runner.effects = o.effectLog(!options.Deterministic || options.State)
@@ -243,7 +244,9 @@ func checkChangeResults(b *transformv1.ChangeBatch, r *transformv1.ChangeBatchRe
 			blocked[group] = blocked[group] || result.Retriable
 		case action == transformv1.Action_ACTION_UNSPECIFIED && (blocked[group] || cutShort):
 		case action == transformv1.Action_ACTION_DROP && n == 0:
-		case action == transformv1.Action_ACTION_REPLACE && n > 0:
+		case action == transformv1.Action_ACTION_REPLACE && n > 0 && !result.Ignore:
+		case result.Ignore:
+			return fmt.Errorf("result %d has ignore, which needs the action DROP and no changes", i)
 		default:
 			return fmt.Errorf("result %d has the action %v and %d changes", i, action, n)
 		}

@@ -45,6 +45,12 @@ type changeRunner struct {
 	mayRead func(column string) bool
 	// oldRows is nil unless the handler also gets old rows.
 	oldRows *oldRowPolicy
+	// oldReaders covers the tables whose old values a later reader needs, or is nil.
+	oldReaders *oldRowPolicy
+	// places has the tables of the results, if the handler gets deletes and so may choose them.
+	places *change.Places
+	// isDeterministic means that a further call tells what the handler has made of a row before.
+	isDeterministic bool
 	// effects is nil unless contracts or comparisons need the handler's changed columns.
 	effects *change.EffectLog
 	call    changeCall
@@ -83,7 +89,9 @@ type changeCall struct {
 	subjectOf, subject string
 	// noted is the memory of noteEffect.
 	noted []change.Result
-	ids   changeIDs
+	// outputs is the memory of addResult.
+	outputs []change.Output
+	ids     changeIDs
 	// messages has room for the first result of each message, during finish.
 	messages []kafka.Message
 
@@ -97,6 +105,7 @@ func (c *changeCall) end() {
 	clear(c.groups)
 	clear(c.hashedGroups)
 	clear(c.noted)
+	clear(c.outputs)
 	c.batch.Changes, c.batch.States, c.pending, c.groupCount = c.batch.Changes[:0], nil, c.pending[:0], 0
 	c.batch.Transactions, c.messages = nil, nil
 	c.ids.reset()
@@ -152,13 +161,10 @@ func (c *changeCall) finish(in []kafka.Fetched, out []pipe.Outcome, results []*t
 		m, o := &in[p.message], &out[p.message]
 		switch {
 		case p.sent < 0:
-			err = c.addOutput(o, m, p, p.Unchanged(), "")
+			err = c.addOutput(o, m, p, change.Output{Result: p.Unchanged()})
 		case p.isOld && isFinal(results[p.sent]):
-			if r := results[p.sent]; r.Action == transformv1.Action_ACTION_REPLACE {
-				p.old.results = r.Changes
-			}
+			p.old.take(results[p.sent])
 		default:
-			c.noteEffect(m, p, results[p.sent])
 			err = c.addResult(o, m, p, results[p.sent])
 		}
 		if i+1 == len(c.pending) || c.pending[i+1].message != p.message {
@@ -196,9 +202,7 @@ func (c *changeCall) addMessage(o *pipe.Outcome, m *kafka.Fetched, index int) {
 	o.Bypassed = true
 	for i := range decoded.Changes {
 		p := pending{Change: &decoded.Changes[i], message: index, sent: -1}
-		if c.oldRows.covers(p.Change) {
-			c.addOldRow(m, &p, i)
-		}
+		c.addOldCall(m, &p, i)
 		if p.Op != change.Delete || len(p.Key) == 0 || c.options.Deletes || c.destination {
 			if err := c.addChange(m, &p, i); err != nil {
 				fail(o, p.Change, err)
@@ -240,7 +244,7 @@ func (c *changeCall) addChange(m *kafka.Fetched, p *pending, nth int) (err error
 		sent.Context = p.Context()
 	}
 	if p.Op == change.Update {
-		sent.Changed, _ = p.Changed()
+		sent.Changed, sent.Unknown = p.Difference()
 	}
 	c.batch.Changes = append(c.batch.Changes, sent)
 	return nil
@@ -352,6 +356,9 @@ func (r *changeRunner) groupKey(m *kafka.Fetched, c *change.Change) (key string,
 }
 
 func (c *changeCall) addResult(o *pipe.Outcome, m *kafka.Fetched, p pending, r *transformv1.ChangeResult) error {
+	if r.Action == transformv1.Action_ACTION_UNSPECIFIED || r.Action == transformv1.Action_ACTION_FAIL {
+		c.noteEffect(m, p, r, nil)
+	}
 	if r.Action == transformv1.Action_ACTION_UNSPECIFIED {
 		return connectors.Retriable(pipe.ErrSkipped)
 	}
@@ -379,13 +386,34 @@ func (c *changeCall) addResult(o *pipe.Outcome, m *kafka.Fetched, p pending, r *
 	if c.destination {
 		return nil
 	}
-	for _, x := range r.Changes {
-		result := change.Result{Op: x.Op, Table: cmp.Or(x.Table, p.Table.Name), Key: x.Key, Row: x.Row}
-		c.dropGuesses(m, p.Change, &result)
-		if err := c.checkDeletes(m, p.Change, &result, x.Topic); err != nil {
+	return c.addOutputs(o, m, p, r)
+}
+
+// addOutputs writes the deletes of the rows that a result leaves stale, and then its own changes.
+func (c *changeCall) addOutputs(o *pipe.Outcome, m *kafka.Fetched, p pending, r *transformv1.ChangeResult) error {
+	c.outputs = appendOutputs(c.outputs[:0], p.Change, r.Changes)
+	stale, err := c.findStale(m, p, c.outputs, r.Ignore)
+	if err != nil {
+		return err
+	}
+	// Only a plain filter also tells the targets of events that a row has left.
+	isEvent := c.isMapping && !c.options.Deletes
+	for _, output := range stale {
+		written := len(o.Records)
+		if err := c.addOutput(o, m, p, output); err != nil {
 			return err
 		}
-		if err := c.addOutput(o, m, p, result, x.Topic); err != nil {
+		if len(o.Records) > written && !isEvent {
+			markStale(&o.Records[len(o.Records)-1])
+		}
+	}
+	c.noteEffect(m, p, r, stale)
+	for _, output := range c.outputs {
+		c.dropGuesses(m, p.Change, &output.Result)
+		if err := c.checkDeletes(m, p.Change, &output.Result, output.Topic); err != nil {
+			return err
+		}
+		if err := c.addOutput(o, m, p, output); err != nil {
 			return err
 		}
 	}
@@ -421,8 +449,8 @@ func (r *changeRunner) checkDeletes(m *kafka.Fetched, from *change.Change, to *c
 	return nil
 }
 
-func (c *changeCall) addOutput(o *pipe.Outcome, m *kafka.Fetched, p pending, to change.Result, topic string,
-) (err error) {
+func (c *changeCall) addOutput(o *pipe.Outcome, m *kafka.Fetched, p pending, output change.Output) (err error) {
+	to, topic := output.Result, output.Topic
 	if o.Action == pipe.Fail || !c.attachOld(p, &to, topic) {
 		return nil
 	}

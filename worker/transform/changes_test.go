@@ -55,7 +55,9 @@ func goChanges() millrace.Function {
 			err = map[any]error{"fail": errors.New("no"), "retry": millrace.Retry(errors.New("away"))}[row["do"]]
 		case "origins":
 			row["do"] = fmt.Sprintf("%s %t %s %d %s", c.Origin, c.Snapshot(), c.Transaction, max(c.CommitTime.Unix(), 0),
-				strings.Join(c.Changed, ","))
+				strings.Join(append(c.Changed.Known, c.Changed.Unknown...), ","))
+		case "filtered":
+			return filterByDo(c)
 		case "odd":
 			row["do"] = barrier
 		case "waiting":

@@ -19,6 +19,9 @@ import (
 type columnStore struct {
 	deps     runner.Deps
 	returned *change.Returned
+	places   change.Places
+	// step names the step in all its versions. Several steps can share a connector's notes.
+	step string
 	// effects is nil except for a deployed function in a pipeline.
 	effects *change.EffectLog
 	// version is part of the names of the notes.
@@ -28,7 +31,13 @@ type columnStore struct {
 	loaded bool
 }
 
-const columnNotePrefix = "columns/"
+const columnNotePrefix, placeNotePrefix = "columns/", "places/"
+
+// placeNote is the stored form of one input table's places.
+type placeNote struct {
+	change.PlaceNote
+	Step string `json:"step,omitempty"`
+}
 
 // columnNote is the stored form of one table.
 type columnNote struct {
@@ -55,6 +64,14 @@ func (s *columnStore) share(codec *change.Codec) {
 	}
 }
 
+// sharedPlaces returns the store's places, or new ones if it is nil.
+func (s *columnStore) sharedPlaces() *change.Places {
+	if s == nil {
+		return &change.Places{}
+	}
+	return &s.places
+}
+
 // columnNotes is one instance's connection to a columnStore. Its methods do nothing without a store.
 type columnNotes struct {
 	store *columnStore
@@ -78,6 +95,9 @@ func (n *columnNotes) around(ctx context.Context, call func() ([]pipe.Outcome, e
 	err = n.store.returned.Save(func(tables map[change.OutputTable][]change.ReturnedColumn) error {
 		return n.saveColumns(ctx, tables)
 	})
+	if err == nil {
+		err = n.store.places.Save(func(tables []change.PlaceNote) error { return n.savePlaces(ctx, tables) })
+	}
 	if err == nil && n.store.effects != nil {
 		err = n.store.effects.Save(func(effects []change.EffectNote) error { return n.saveEffects(ctx, effects) })
 	}
@@ -112,6 +132,13 @@ func (n *columnNotes) load(ctx context.Context) error {
 		if strings.HasPrefix(name, columnNotePrefix+s.version+"/") && json.Unmarshal(value, &note) == nil {
 			s.returned.Restore(note.Table, note.Columns)
 		}
+		var places placeNote
+		if strings.HasPrefix(name, placeNotePrefix) && json.Unmarshal(value, &places) == nil {
+			isSameVersion := strings.HasPrefix(name, placeNotePrefix+s.version+"/")
+			if isSameVersion || s.step != "" && places.Step == s.step {
+				s.places.Restore(places.PlaceNote, isSameVersion)
+			}
+		}
 	}
 	if s.effects != nil {
 		s.effects.Restore(stored)
@@ -124,6 +151,14 @@ func (n *columnNotes) saveColumns(ctx context.Context, tables map[change.OutputT
 	var list []connectors.Note
 	for table, columns := range tables {
 		list = append(list, n.store.note(columnNotePrefix, table, columnNote{table, columns}))
+	}
+	return n.save(ctx, list)
+}
+
+func (n *columnNotes) savePlaces(ctx context.Context, tables []change.PlaceNote) error {
+	var list []connectors.Note
+	for _, t := range tables {
+		list = append(list, n.store.note(placeNotePrefix, [2]string{t.Schema, t.Table}, placeNote{t, n.store.step}))
 	}
 	return n.save(ctx, list)
 }

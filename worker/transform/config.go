@@ -204,16 +204,16 @@ func optionsOf(v configdef.Values, d runner.Deps) (Options, error) {
 
 		SkipsTruncations: d.Settings.TruncationsUnhandled,
 
-		Transactions:  v.Bool(spec.Transactions),
-		Renames:       v.List(spec.Renames),
-		reports:       newReportWriter(v, d),
-		target:        v.String(spec.ReportsTarget),
-		failures:      newFailureKeeper(d),
-		enums:         enumSpellingOf(v, d.Converters),
-		Connector:     d.Connector,
-		Task:          d.Task,
-		Logger:        d.Logger,
-		Usage:         &d.Progress.Usage,
+		Transactions: v.Bool(spec.Transactions),
+		Renames:      v.List(spec.Renames),
+		reports:      newReportWriter(v, d),
+		target:       v.String(spec.ReportsTarget),
+		failures:     newFailureKeeper(d),
+		enums:        enumSpellingOf(v, d.Converters),
+		Connector:    d.Connector,
+		Task:         d.Task,
+		Logger:       d.Logger,
+		Usage:        &d.Progress.Usage,
 	}
 	if !v.Bool(spec.TLS) {
 		return o, nil
@@ -272,6 +272,9 @@ func edition(f *clusterv1.Function, version *clusterv1.FunctionVersion, raw map[
 		return plan, redact.Error(err)
 	}
 	o.Named, o.Usage, o.columns = true, usage, newColumnStore(d, version.Digest, o.Config)
+	if o.columns != nil {
+		o.columns.step = f.Name
+	}
 	if o.columns != nil && d.Pipeline != "" {
 		o.columns.effects = change.NewEffectLog(raw[spec.Name])
 	}

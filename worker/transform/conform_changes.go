@@ -25,7 +25,7 @@ func (s *changeStream) apply(id uint64, handle handleChanges) ([]pipe.Outcome, e
 		return nil, err
 	}
 	r := changeRunner{
-		codec: codec, enableDeletes: functionDeletes, destination: s.options.Transactions,
+		codec: codec, enableDeletes: functionDeletes, destination: s.options.Transactions, places: &change.Places{},
 		options: &transformv1.ChangeOptions{Deletes: s.options.Deletes, Transactions: s.options.Transactions},
 	}
 	return r.apply(s.sent[id], nil, func(b *transformv1.ChangeBatch) ([]*transformv1.ChangeResult, error) {

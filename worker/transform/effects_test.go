@@ -62,7 +62,7 @@ func checkOrigins(t *testing.T, f pipe.Function) {
 		canalMessage("origins", "INSERT", oneRow, snapshot, "true"),
 		canalMessage("origins", "INSERT", oneRow, snapshot, "true", tableevent.ReloadHeader, "true"),
 		canalMessage("origins", "INSERT", oneRow, tableevent.SampleMark, "true"),
-	), `"log false 42 7 do"`, `"log false 43 7 id,do"`, `"load true  0 id,do"`, `"reload true  0 id,do"`, `"load true`)
+	), `"log false 42 7 do"`, `"log false 43 7 do"`, `"load true  0 id,do"`, `"reload true  0 id,do"`, `"load true`)
 }
 
 // checkFailures needs a handler that fails the rows of table counted with do=fail.
@@ -115,7 +115,8 @@ func checkDestination(t *testing.T, o Options) {
 func TestOriginsInMappings(t *testing.T) {
 	t.Parallel()
 	checkOrigins(t, rowMapping(t, convert.Config{}, `row.with({'do': [origin, string(snapshot), transaction,
-		commit_time == null ? '0' : string(int(commit_time)), changed.join(',')].join(' ')})`))
+		commit_time == null ? '0' : string(int(commit_time)),
+		op == 'update' && !has(before.do) ? 'do' : changed.join(',')].join(' ')})`))
 	update := canalMessage("t", "UPDATE", oneRow+`,"old":[{"do":"w"}]`)
 	if got := results(t, rowMapping(t, convert.Config{}, `'other' in changed`), update); got != "\n" {
 		t.Errorf("a filter on changed columns makes %s of an update", got)

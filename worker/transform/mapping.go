@@ -3,6 +3,7 @@ package transform
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/connectors/configdef"
@@ -11,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/format/arena"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/kafka"
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 	"github.com/millrace/millrace/worker/pipe"
@@ -36,7 +38,9 @@ type expression struct {
 	converters convert.Config
 	// stripper is nil unless a record mapping may mask only new rows.
 	stripper *oldStripper
-	enums    enumSpelling
+	// stale is nil unless a record mapping drops messages for their rows.
+	stale *staleRecords
+	enums enumSpelling
 }
 
 // openExpression returns what starts instances of a config's mapping.
@@ -56,6 +60,10 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 			if mapping.EditsOnlyNewRows(e.text) {
 				e.stripper = &oldStripper{}
 			}
+			if d.Pipeline != "" && filtersRows(m.Usage()) {
+				e.columns.store = columns
+				e.stale = &staleRecords{converters: d.Converters, places: columns.sharedPlaces()}
+			}
 			return e, nil
 		}
 		codec, err := change.NewCodec(d.Converters)
@@ -69,13 +77,24 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 			codec: codec, options: &transformv1.ChangeOptions{Deletes: v.Bool(spec.MappingDeletes) || m.UsesOp()},
 			output: outputOf(v), enableDeletes: "set " + spec.MappingDeletes + "=true (deletes=true in a source or sink)",
 			isMapping: true, ignoresBefore: !m.Usage().NeedsOldValues(),
-			oldRows: oldRowsOfMapping(v.String(spec.OldRows), e),
+			oldRows: oldRowsOfMapping(v.String(spec.OldRows), e), oldReaders: newOldRowPolicy(v.String(spec.OldRows)),
+			places: columns.sharedPlaces(), isDeterministic: m.Usage().Stable,
 		}
 		if v.String(spec.Tables) != "" && d.Pipeline == "" { // otherwise most tables lack the columns
 			e.changes.masked = m.Usage().Masked
 		}
 		return e, nil
 	}
+}
+
+// filtersRows reports whether a record mapping may drop messages, and reads nothing that tells one
+// change of a row from another.
+func filtersRows(u exprcolumns.Usage) bool {
+	describesChange := func(member string) bool {
+		return slices.Contains([]string{"type", "op", "old", "before", "es", "ts", "ts_ms", "source"}, member)
+	}
+	readsPosition := u.Uses("headers", "partition", "offset", "timestamp", "value_text")
+	return u.Drops && !readsPosition && !slices.ContainsFunc(u.Mentions, describesChange)
 }
 
 // TakesSamples is true, because a mapping has no side effects.
@@ -89,12 +108,14 @@ var errSlow = configdef.Errorf("the mapping takes longer than %s", configdef.Ref
 
 // Apply implements pipe.Function.
 func (e *expression) Apply(ctx context.Context, records []kafka.Fetched) ([]pipe.Outcome, error) {
-	if e.stripper != nil {
+	return e.columns.around(ctx, func() ([]pipe.Outcome, error) {
+		if e.stripper == nil {
+			return e.mapAll(ctx, records)
+		}
 		return e.stripper.around(e.converters, records, func(in []kafka.Fetched) ([]pipe.Outcome, error) {
 			return e.mapAll(ctx, in)
 		})
-	}
-	return e.columns.around(ctx, func() ([]pipe.Outcome, error) { return e.mapAll(ctx, records) })
+	})
 }
 
 func (e *expression) mapAll(ctx context.Context, records []kafka.Fetched) ([]pipe.Outcome, error) {
@@ -108,6 +129,9 @@ func (e *expression) mapAll(ctx context.Context, records []kafka.Fetched) ([]pip
 	}
 	if e.changes == nil {
 		markOwnParts(records, out)
+	}
+	for i := 0; e.stale != nil && i < len(records); i++ {
+		e.stale.settle(&records[i], &out[i], false)
 	}
 	keys := keyReader{converters: e.converters}
 	keys.nameFailures(records, out)

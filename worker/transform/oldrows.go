@@ -98,11 +98,77 @@ type oldRow struct {
 	sent int
 	// results are empty if the handler has failed or dropped the row.
 	results []*transformv1.Change
+	// isDropped means that the handler has dropped the row.
+	isDropped bool
+	// isKeyOnly means that the handler has got a delete with only the key, in place of the old row.
+	isKeyOnly bool
+	// isHidden means that the results only find stale rows, because no reader needs old values.
+	isHidden bool
+}
+
+// take notes the handler's final result.
+func (o *oldRow) take(r *transformv1.ChangeResult) {
+	o.isDropped = r.Action == transformv1.Action_ACTION_DROP && !r.Ignore
+	if r.Action == transformv1.Action_ACTION_REPLACE {
+		o.results = r.Changes
+	}
+}
+
+// former returns the rows that the handler has made of the old row of a change.
+func (o *oldRow) former(of *change.Change) (rows []change.Output, isKnown bool) {
+	rows = slices.DeleteFunc(appendOutputs(nil, of, o.results), func(x change.Output) bool {
+		return (x.Op == change.Delete) != o.isKeyOnly
+	})
+	if o.isKeyOnly { // a handler may drop it for its missing values
+		return rows, len(rows) > 0
+	}
+	return rows, len(o.results) > 0 || o.isDropped
+}
+
+// everyOldRow is the policy of a handler whose old rows only find its stale results.
+var everyOldRow = oldRowPolicy{deterministic: true, readsAll: true}
+
+// addOldCall adds the further change that precedes an update or delete, if there is a use for one.
+func (c *changeCall) addOldCall(m *kafka.Fetched, p *pending, nth int) {
+	if c.oldRows.covers(p.Change) {
+		c.addOldRow(m, p, nth, c.oldRows)
+	}
+	mayMove := c.options.Deletes && c.isDeterministic && !c.destination
+	if p.old != nil || !mayMove || p.Op != change.Update || len(p.Key) == 0 {
+		return
+	}
+	if c.addOldRow(m, p, nth, &everyOldRow); p.old != nil {
+		p.old.isHidden = true
+		return
+	}
+	// Without the old row, only the handler's answer to a delete tells the keys that it has chosen.
+	places := c.places.Of(p.Change)
+	if len(places) > 0 && !slices.ContainsFunc(places, func(x change.Place) bool { return x.Rekeyed }) {
+		return
+	}
+	if sent := c.addExtra(m, p, nth, &oldRow{isKeyOnly: true, isHidden: true}); sent != nil {
+		sent.Op, sent.Row, sent.Before = change.Delete, p.Row.Only(p.Key), nil
+		sent.Changed, sent.Unknown = nil, nil
+	}
+}
+
+// addExtra adds a copy of a change to the batch, whose result goes to old. It returns nil if that
+// fails; the real change reports this, if it matters there.
+func (c *changeCall) addExtra(m *kafka.Fetched, p *pending, nth int, old *oldRow) *transformv1.Change {
+	extra := pending{Change: p.Change, message: p.message, old: old, isOld: true}
+	if c.addChange(m, &extra, nth) != nil {
+		return nil
+	}
+	old.sent, p.old = extra.sent, old
+	c.pending = append(c.pending, extra)
+	sent := c.batch.Changes[extra.sent]
+	sent.Id += ".old"
+	return sent
 }
 
 // addOldRow adds the old row of a change to the batch, if the handler can transform it.
-func (c *changeCall) addOldRow(m *kafka.Fetched, p *pending, nth int) {
-	policy, old := c.oldRows, p.Old()
+func (c *changeCall) addOldRow(m *kafka.Fetched, p *pending, nth int, policy *oldRowPolicy) {
+	old := p.Old()
 	isValue := func(f *change.Field) bool { return f.Type != change.Null && !slices.Contains(p.Key, f.Name) }
 	switch {
 	case len(old.Row) <= len(p.Key):
@@ -115,20 +181,15 @@ func (c *changeCall) addOldRow(m *kafka.Fetched, p *pending, nth int) {
 	case slices.ContainsFunc(old.Unknown, policy.reads) || old.Row.Missing(c.masked) != "":
 		return
 	}
-	extra := pending{Change: p.Change, message: p.message, isOld: true}
-	if c.addChange(m, &extra, nth) != nil { // the real change reports this, if it matters there
-		return
-	}
-	sent := c.batch.Changes[extra.sent]
-	if c.isMapping { // a filter turns only an update into a delete
-		sent.Op, sent.Row, sent.Before = change.Update, old.Row, p.Row
-	} else { // as in a load
-		sent.Op, sent.Row, sent.Before, sent.Changed, sent.Id = change.Insert, old.Row, nil, nil, sent.Id+".old"
-	}
 	old.Unknown = slices.Concat(old.Unknown, policy.volatile)
-	p.old = &oldRow{Old: old, sent: extra.sent}
-	extra.old = p.old
-	c.pending = append(c.pending, extra)
+	switch sent := c.addExtra(m, p, nth, &oldRow{Old: old}); {
+	case sent == nil:
+	case c.isMapping: // it may read before
+		sent.Op, sent.Row, sent.Before = change.Update, old.Row, p.Row
+	default: // as in a load
+		sent.Op, sent.Row, sent.Before = change.Insert, old.Row, nil
+		sent.Changed, sent.Unknown = nil, nil
+	}
 }
 
 // isFinal reports whether a retry would give the same result.
@@ -142,7 +203,8 @@ func isFinal(r *transformv1.ChangeResult) bool {
 // attachOld gives a result the old row with its table and key. It returns false for the delete of a
 // row that has never passed the step.
 func (c *changeCall) attachOld(p pending, to *change.Result, topic string) (wanted bool) {
-	if p.old == nil || to.Op == change.Insert || len(to.Key) == 0 {
+	to.NamesChanged = c.oldReaders.covers(p.Change)
+	if p.old == nil || p.old.isHidden || to.Op == change.Insert || len(to.Key) == 0 {
 		return true
 	}
 	if p.old.sent < 0 {
@@ -161,8 +223,9 @@ func (c *changeCall) attachOld(p pending, to *change.Result, topic string) (want
 			return true
 		}
 	}
+	isAnswered := len(p.old.results) > 0 || c.isMapping && p.old.isDropped
 	switch {
-	case len(p.old.results) == 0 || !c.oldRows.deterministic:
+	case !isAnswered || !c.oldRows.deterministic:
 	case to.Op == change.Delete: // an earlier version of a function may have passed the row
 		return !c.isMapping || c.options.Deletes || !p.HasLoggedOld()
 	case len(p.Row) == len(p.Table.Columns):

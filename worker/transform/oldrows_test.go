@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/kafka"
 	millrace "github.com/millrace/millrace/sdk/go"
 	"github.com/millrace/millrace/worker/pipe"
@@ -171,18 +172,47 @@ func TestFunctionsTransformOldRows(t *testing.T) {
 	}
 }
 
+// The plan must refuse exactly the conditions for which a change waits.
 func TestUnknownOldValueInConditions(t *testing.T) {
 	t.Parallel()
-	for when, want := range map[string]bool{
-		"before.n == null": false, "before.n == row.n": false, "before.n < 10": false,
-		"before.n != row.n": true, "before.id == 1": true,
+	const selected, skipped, waits = "selected", "skipped", "waits"
+	changes := map[string]kafka.Fetched{
+		change.Update: changeOfDo("t", "UPDATE", "paid", ""), change.Delete: changeOfDo("t", "DELETE", "", ""),
+	}
+	for when, want := range map[string][2]string{ // for the update and the delete
+		`"do" in changed && row.do == "paid"`:  {waits, skipped},
+		`!("do" in changed)`:                   {waits, selected},
+		`size(changed) > 0`:                    {waits, skipped},
+		`changed.exists(c, c == "do")`:         {waits, skipped},
+		`"id" in changed`:                      {skipped, skipped},
+		`before.id == 1`:                       {selected, selected},
+		`before.do == null`:                    {waits, waits},
+		`before.do != row.do`:                  {waits, waits},
+		`before != row`:                        {waits, waits},
+		`row.id > dyn(null) || before.do > ""`: {waits, waits},
+		`row.do != "new"`:                      {selected, waits},
+		`op != "delete" && row.do != "new"`:    {selected, skipped},
+		`row.do == "new" || op == "delete"`:    {skipped, selected},
+		`has(before.do) && "do" in changed`:    {skipped, skipped},
+		`before.?do.orValue("") == ""`:         {selected, selected},
+		`op in ["insert"] && "do" in changed`:  {skipped, skipped},
+		`table == "u" ? before.do > "" : true`: {selected, selected},
 	} {
 		f := rowMapping(t, convert.Config{}, "", spec.SelectOrigins, "log", spec.SelectWhen, when)
-		got := results(t, f, accountChange("", "*"))
-		if strings.Contains(got, `"unknownOld":["m","n"]}`) != want || strings.Contains(got, "failed") {
-			t.Errorf("%s: got %s", when, got)
+		for i, op := range []string{change.Update, change.Delete} {
+			got := behind(t, changes[op], f)
+			verdict := map[string]string{"": skipped, op + " t 1": selected}[got]
+			if strings.Contains(got, `ALTER TABLE "shop"."t" REPLICA IDENTITY FULL`) {
+				verdict = waits
+			}
+			gap := exprcolumns.Gap{Op: op, Table: "t", IsUnknown: func(name string) bool { return name != "id" }}
+			if need := exprcolumns.NeededOld(when, gap); verdict != want[i] || (need != "") != (verdict == waits) {
+				t.Errorf("%s, %s: got %q, and the plan needs %q", when, op, got, need)
+			}
 		}
 	}
+	f := rowMapping(t, convert.Config{}, "", spec.SelectOrigins, "log")
+	hasInOrder(t, results(t, f, accountChange("", "*")), `"unknownOld":["m","n"]}`)
 }
 
 func TestDeleteWithoutValuesPassesFilter(t *testing.T) {
@@ -206,11 +236,14 @@ func TestFailureOnUnknownOldValueIsExplained(t *testing.T) {
 	}{
 		{`row.with({"k": 9 / before.n})`, unlogged, true, true},
 		{`row.with({"k": has(before.n) ? 9 / before.n : 0})`, unlogged, false, false},
+		{`op != "update" || "n" in changed`, unlogged, true, true},
+		{`row.n < 0 && "n" in changed`, unlogged, false, false},
+		{`row.with({"k": before.id})`, unlogged, false, false},
 		{`row.with({"k": 9 / before.n})`, logged, true, false},
 		{`row.with({"k": row.n / 0})`, unlogged, true, false},
 	} {
 		o := applyToRows(t, rowMapping(t, convert.Config{}, c.mapping), c.m)[0]
-		if (o.Action == pipe.Fail) != c.fails || strings.Contains(o.Reason, "has(before.COLUMN)") != c.explains {
+		if (o.Action == pipe.Fail) != c.fails || strings.Contains(o.Reason, "has(before.n)") != c.explains {
 			t.Errorf("%s: %q", c.mapping, o.Reason)
 		}
 	}

@@ -86,7 +86,9 @@ func (s *oldStripper) strip(formats convert.Config, m *kafka.Fetched) (err error
 		return nil
 	}
 	c := &decoded.Changes[0]
-	made, err := s.codec.Encode(&given, c, c.Unchanged(), m.Topic+".function")
+	result := c.Unchanged()
+	result.NamesChanged = true
+	made, err := s.codec.Encode(&given, c, result, m.Topic+".function")
 	m.Value, m.Draft, m.Headers = made.Value, nil, made.Headers
 	return err
 }

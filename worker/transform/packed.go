@@ -96,7 +96,8 @@ func (k *packer) shapeOf(x *transformv1.Change, t *record.Table) uint32 {
 	known := k.byTable[t]
 	for _, at := range known {
 		s := k.shapes[at]
-		if s.Op == x.Op && s.Origin == x.Origin && s.Sample == x.Sample && slices.Equal(s.Changed, x.Changed) &&
+		isSameKind := s.Op == x.Op && s.Origin == x.Origin && s.Sample == x.Sample
+		if isSameKind && slices.Equal(s.Changed, x.Changed) && slices.Equal(s.Unknown, x.Unknown) &&
 			slices.EqualFunc(s.Row, x.Row, fits) && slices.EqualFunc(s.Before, x.Before, fits) {
 			return at
 		}
@@ -106,7 +107,7 @@ func (k *packer) shapeOf(x *transformv1.Change, t *record.Table) uint32 {
 	k.fields += 1 + len(x.Row) + len(x.Before)
 	k.shapes = append(k.shapes, &transformv1.Change{
 		Op: x.Op, Schema: x.Schema, Table: x.Table, Key: x.Key, Origin: x.Origin, Sample: x.Sample, Changed: x.Changed,
-		Row: columnsOf(x.Row, t), Before: columnsOf(x.Before, t),
+		Row: columnsOf(x.Row, t), Before: columnsOf(x.Before, t), Unknown: x.Unknown,
 	})
 	return at
 }

@@ -86,6 +86,9 @@ func (s *session) readRecords(records []kafka.Fetched, r *transformv1.BatchResul
 		return got, fmt.Errorf("function %s %w", s.name, err)
 	}
 	markOwnParts(records, got.outcomes)
+	for i := 0; s.stale != nil && i < len(records); i++ {
+		s.stale.settle(&records[i], &got.outcomes[i], r.Results[i].Ignore)
+	}
 	if cutShort {
 		got.findUnstartedRecords(records)
 	}
@@ -116,6 +119,9 @@ func outcomesOf(results []*transformv1.Result, cutShort bool) ([]pipe.Outcome, e
 		if cutShort && r.GetAction() == transformv1.Action_ACTION_UNSPECIFIED {
 			fail(o, nil, connectors.Retriable(pipe.ErrSkipped))
 			continue
+		}
+		if r.GetIgnore() && r.Action != transformv1.Action_ACTION_DROP {
+			return nil, fmt.Errorf("set ignore for record %d of the batch, which needs the action DROP", i)
 		}
 		switch r.GetAction() {
 		case transformv1.Action_ACTION_KEEP:

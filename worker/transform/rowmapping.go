@@ -2,6 +2,7 @@ package transform
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -18,7 +19,9 @@ func (e *expression) mapRows(ctx context.Context, m *kafka.Fetched) pipe.Outcome
 	handle := func(b *transformv1.ChangeBatch) ([]*transformv1.ChangeResult, error) {
 		results := e.changes.call.passAll()
 		for i, r := range results {
-			if r.Action, r.Reason = e.mapRow(ctx, b.Changes[i]); r.Action != transformv1.Action_ACTION_REPLACE {
+			r.Action, r.Reason = e.mapRow(ctx, b.Changes[i])
+			r.Ignore = r.Action == transformv1.Action_ACTION_DROP && e.selectsChanges(b.Changes[i].Op)
+			if r.Action != transformv1.Action_ACTION_REPLACE {
 				r.Changes = nil
 			}
 		}
@@ -35,7 +38,10 @@ func (e *expression) mapRow(ctx context.Context, c *transformv1.Change) (_ trans
 	*given = mapping.Change{
 		Op: c.Op, Table: c.Table, Key: given.Key[:0], Row: e.appendColumns(given.Row[:0], c.Row),
 		Before: e.appendColumns(given.Before[:0], c.Before), Origin: c.Origin, Transaction: c.Transaction, Changed: c.Changed,
-		Context: c.Context,
+		Context: c.Context, Unknown: c.Unknown, UnknownOld: given.UnknownOld[:0],
+	}
+	if c.Op == change.Update && !e.changes.ignoresBefore && len(c.Before) < len(c.Row) {
+		e.addUnknownOld(c)
 	}
 	for _, f := range c.Row {
 		if e.mapping.UsesKey() && slices.Contains(c.Key, f.Name) {
@@ -49,8 +55,11 @@ func (e *expression) mapRow(ctx context.Context, c *transformv1.Change) (_ trans
 		given.Changed = change.Row(c.Row).Names()
 	}
 	action, row, err := e.mapping.AppendRow(ctx, e.made[:0], given)
-	switch {
+	switch unknown, isUnknown := errors.AsType[*mapping.UnknownOldError](err); {
 	case c.Sample && e.mapping.IsFilter(): // a filter changes no columns
+	case isUnknown:
+		return transformv1.Action_ACTION_FAIL, fmt.Sprintf("the mapping fails for an update of table %s: %v. %s",
+			c.Table, err, mapping.ExplainUnknownOld(c.Schema, c.Table, unknown.Column))
 	case err != nil:
 		return transformv1.Action_ACTION_FAIL, fmt.Sprintf("the mapping fails for a row of table %s: %v", c.Table, err)
 	case action == mapping.Replace:
@@ -62,17 +71,32 @@ func (e *expression) mapRow(ctx context.Context, c *transformv1.Change) (_ trans
 				c.Row = append(c.Row, e.fieldOf(&row[i]))
 			}
 		}
-	case action == mapping.Drop && c.Op == change.Update && !e.selectsChanges():
-		c.Op = change.Delete // the row may have passed the filter before
 	case action == mapping.Drop:
 		return transformv1.Action_ACTION_DROP, ""
 	}
 	return transformv1.Action_ACTION_REPLACE, ""
 }
 
-// selectsChanges reports whether a filter of the mapping is about changes, and not about rows.
-func (e *expression) selectsChanges() bool {
-	return e.changes.options.Deletes || e.mapping.UsesChanged() || e.mapping.UsesContext()
+// addUnknownOld completes the mapping's input for an update that lacks old values. Its key is
+// known.
+func (e *expression) addUnknownOld(c *transformv1.Change) {
+	before := change.Row(c.Before)
+	if len(before) == 0 {
+		before = change.Row(c.Row).Only(c.Key)
+		e.given.Before = e.appendColumns(e.given.Before, before)
+	}
+	for _, f := range c.Row {
+		if before.Get(f.Name) == nil {
+			e.given.UnknownOld = append(e.given.UnknownOld, f.Name)
+		}
+	}
+}
+
+// selectsChanges reports whether the mapping drops a change with this operation for what it is, and
+// not for its row. A mapping that only tells deletes from the rest judges the row of an update.
+func (e *expression) selectsChanges(op string) bool {
+	readsOp := e.mapping.UsesOp() && (op == change.Delete || !e.changes.isDeterministic)
+	return readsOp || e.mapping.UsesChanged() || e.mapping.UsesContext()
 }
 
 // appendColumns converts only the values that the mapping may read. One column stands for each run

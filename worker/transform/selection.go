@@ -66,6 +66,7 @@ func (s *selection) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outco
 		case isSample(m):
 			o.Action = pipe.Keep
 		case !slices.Contains(s.origins, tableevent.OriginOf(m.Headers)):
+		case tableevent.Has(m.Headers, tableevent.StaleHeader):
 		case tableevent.Has(m.Headers, tableevent.OwnMessageHeader):
 			*o = s.selectOwn(ctx, m)
 			o.MessageKey = m.Key

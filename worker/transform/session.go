@@ -39,6 +39,8 @@ type session struct {
 	changes *changeCaller
 	// stripper prepares the input of a function of raw records.
 	stripper oldStripper
+	// stale completes the results of such a function. It is nil for a destination.
+	stale *staleRecords
 
 	mu      sync.Mutex // guards: retired, and the start of a call
 	retired bool

@@ -54,6 +54,9 @@ var turn atomic.Uint64
 // openSession connects to a function that runs. If that fails, it stops proc, which may be nil.
 func openSession(ctx context.Context, o *Options, proc Process, addr string) (*session, error) {
 	s := &session{opts: o, proc: proc}
+	if !o.Destination {
+		s.stale = &staleRecords{converters: o.Converters, places: o.columns.sharedPlaces()}
+	}
 	d, err := s.describe(ctx, addr)
 	if err == nil {
 		err = s.adopt(ctx, d)

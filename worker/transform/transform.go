@@ -181,7 +181,8 @@ func (f *Function) Apply(ctx context.Context, records []kafka.Fetched) (out []pi
 	if f.sessions.latest().takesTransactions() {
 		return f.applyTransactions(ctx, records)
 	}
-	if f.sessions.latest().changes == nil || f.opts.Destination {
+	inStream := len(records) > 0 && records[0].Unwrapped // a handler of records has notes only there
+	if f.sessions.latest().changes == nil && !inStream || f.opts.Destination {
 		out, err = f.applyGroups(ctx, records, f.applyBatches)
 	} else {
 		out, err = f.columns.around(ctx, func() ([]pipe.Outcome, error) {

@@ -22,6 +22,8 @@ type Result struct {
 	Old Old
 	// Sample marks the result of an invented row.
 	Sample bool
+	// NamesChanged means that a reader needs to know the changed columns, even without old values.
+	NamesChanged bool
 }
 
 // Unchanged returns the change as its own result.
@@ -86,6 +88,7 @@ func (c *Codec) Encode(m *kafka.Fetched, from *Change, r Result, subject string)
 	} else if m != nil {
 		out.Headers = withChanged(m, from, &r, rekeyed)
 	}
+	out.Headers = withDiffers(out.Headers, from, &r)
 	if rekeyed {
 		out.Headers = slices.DeleteFunc(slices.Clone(out.Headers), func(h kafka.Header) bool {
 			return h.Key == "__debezium.oldkey" || h.Key == "__debezium.newkey"

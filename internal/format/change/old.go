@@ -92,6 +92,9 @@ func (c *Change) oldOfDelete() Old {
 	old := Old{Row: c.Row.Without(listed), Unknown: listed}
 	if all && c.format != canal && len(c.Key) > 0 {
 		old.Row = c.Row.Only(c.Key)
+	} else if all && len(c.Key) > 0 { // a source of documents shows an unlogged one as NULL
+		isDoubted := func(f *Field) bool { return f.Type == Null && !slices.Contains(c.Key, f.Name) }
+		old.Row = slices.DeleteFunc(slices.Clone(old.Row), isDoubted)
 	}
 	for i := 0; i < len(c.Table.Columns) && len(old.Row) < len(c.Table.Columns); i++ {
 		if name := c.Table.Columns[i].Name; old.Row.near(i, name) == nil && !slices.Contains(listed, name) {

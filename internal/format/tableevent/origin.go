@@ -22,6 +22,11 @@ const (
 	// ChangedHeader marks an update that lacks old values. Its value is a JSON list of the columns that
 	// may have changed from an unknown value, or * for all columns. The message tells the others.
 	ChangedHeader = "millrace.changed"
+	// DiffersHeader has a JSON list of the columns in ChangedHeader that have certainly changed.
+	DiffersHeader = "millrace.differs"
+	// StaleHeader marks a delete that only removes a step's stale result from the copies. Nothing
+	// has deleted the row, so targets of events do not get it.
+	StaleHeader = "millrace.stale"
 )
 
 // The origins of a change.

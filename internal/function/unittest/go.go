@@ -115,8 +115,12 @@ func goChange(c *transformv1.Change) string {
 	if len(c.Before) > 0 {
 		text += "Before: millrace.Values" + rowLiteral(c.Before, "", "", goValue) + ",\n"
 	}
-	return text + fmt.Sprintf("Changed: []string{%s},\nID: %s, Origin: %s, Transaction: %s,\n%s}",
-		quoteAll(changedColumns(c)), quote(c.Id), quote(c.Origin), quote(c.Transaction), goOrigin(c.CommitTimeMs, c.Context))
+	changed := "Known: []string{" + quoteAll(changedColumns(c)) + "}"
+	if len(c.Unknown) > 0 {
+		changed += ", Unknown: []string{" + quoteAll(c.Unknown) + "}"
+	}
+	return text + fmt.Sprintf("Changed: millrace.ChangedColumns{%s},\nID: %s, Origin: %s, Transaction: %s,\n%s}",
+		changed, quote(c.Id), quote(c.Origin), quote(c.Transaction), goOrigin(c.CommitTimeMs, c.Context))
 }
 
 // goState returns the statements that give a change its state, if the function has one.

@@ -134,6 +134,9 @@ func nodeChange(all *Case, c *transformv1.Change, indent string) string {
 	}
 	fields = append(fields, "changed: ["+quoteAll(changedColumns(c))+"]", "id: "+quote(c.Id), "origin: "+quote(c.Origin),
 		"transaction: "+quote(c.Transaction))
+	if len(c.Unknown) > 0 {
+		fields = append(fields, "unknown: ["+quoteAll(c.Unknown)+"]")
+	}
 	fields = append(fields, nodeOrigin(c.CommitTimeMs, c.Context)...)
 	if state, exists := all.state(c); exists {
 		fields = append(fields, "state: new millrace.State(Buffer.from("+quote(state)+"))")

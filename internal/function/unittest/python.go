@@ -136,6 +136,9 @@ func pythonChange(all *Case, c *transformv1.Change, indent string) string {
 	}
 	fields = append(fields, "changed=["+quoteAll(changedColumns(c))+"]", "id="+quote(c.Id), "origin="+quote(c.Origin),
 		"transaction="+quote(c.Transaction))
+	if len(c.Unknown) > 0 {
+		fields = append(fields, "unknown=["+quoteAll(c.Unknown)+"]")
+	}
 	fields = append(fields, pythonOrigin(c.CommitTimeMs, c.Context)...)
 	if state, exists := all.state(c); exists {
 		fields = append(fields, "state=millrace.State("+pythonBytes(append([]byte{}, state...))+")")

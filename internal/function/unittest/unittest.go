@@ -169,10 +169,11 @@ func quoteAll(names []string) string {
 	return strings.Join(quoted, ", ")
 }
 
-// changedColumns returns the columns that the SDKs list as changed.
+// changedColumns returns the columns that have certainly changed.
 func changedColumns(c *transformv1.Change) (names []string) {
 	if c.Op != "insert" {
-		return c.Changed
+		isUnknown := func(name string) bool { return slices.Contains(c.Unknown, name) }
+		return slices.DeleteFunc(slices.Clone(c.Changed), isUnknown)
 	}
 	for _, f := range c.Row {
 		names = append(names, f.Name)

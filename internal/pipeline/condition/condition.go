@@ -3,31 +3,44 @@ package condition
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/format/change"
 )
 
-// Selects reports whether a change meets a condition. A nil condition selects all.
+// Selects reports whether a change meets a condition. A nil condition selects all. The error wraps
+// a *mapping.UnknownOldError if the answer depends on an old value that the change lacks.
 func Selects(ctx context.Context, when *mapping.When, c *change.Change) (bool, error) {
 	if when == nil {
 		return true, nil
 	}
-	changed, _ := c.Changed()
-	row, before := conditionRows(c, when.Columns)
-	transaction, _ := c.Transaction()
-	return when.Selects(ctx, &mapping.WhenInput{
-		Op: c.Op, Origin: c.Origin(), Schema: c.Table.Database, Table: c.Table.Name, Changed: changed,
-		Row: row.AppendJSON(nil), Before: before.AppendJSON(nil), Transaction: transaction, Context: c.Context(),
-	})
+	in := &mapping.WhenInput{
+		Op: c.Op, Origin: c.Origin(), Schema: c.Table.Database, Table: c.Table.Name, Context: c.Context(),
+	}
+	in.Transaction, _ = c.Transaction()
+	row, before, unknownOld := conditionRows(c, when.Columns)
+	in.Row, in.Before, in.Unknown = row.AppendJSON(nil), before.AppendJSON(nil), unknownOld
+	changed, unknown := c.Difference()
+	in.Changed = changed
+	for _, name := range unknownOld {
+		if c.Op == change.Update && slices.Contains(changed, name) && !slices.Contains(unknown, name) {
+			in.Differs = append(in.Differs, name)
+		}
+	}
+	isSelected, err := when.Selects(ctx, in)
+	if missing, ok := errors.AsType[*mapping.UnknownOldError](err); ok {
+		advice := mapping.ExplainUnknownOld(c.Table.Database, c.Table.Name, missing.Column)
+		return false, fmt.Errorf("%w in this %s. %s", err, c.Op, advice)
+	}
+	return isSelected, err
 }
 
-// unknownOld is an unknown old value in a condition. It equals neither NULL nor any number or text.
-var unknownOld = []byte(`{"millrace.unknown":true}`)
-
-// conditionRows returns the variables row and before. named are the condition's columns.
-func conditionRows(c *change.Change, named []string) (row, before change.Row) {
+// conditionRows returns the variables row and before, and the columns whose old values are unknown.
+// named are the condition's columns.
+func conditionRows(c *change.Change, named []string) (row, before change.Row, unknown []string) {
 	known := c.Old().Row
 	add := func(name string) {
 		now, old := c.Row.Get(name), known.Get(name)
@@ -44,17 +57,17 @@ func conditionRows(c *change.Change, named []string) (row, before change.Row) {
 		case slices.Contains(c.Key, name), c.Op == change.Update && c.Row.Get(name) == nil: // unchanged
 			old = now
 		default:
-			old = &change.Field{Name: name, Type: change.JSON, Value: unknownOld}
+			old, unknown = &change.Field{Name: name}, append(unknown, name)
 		}
 		row, before = append(row, now), append(before, old)
 	}
 	for i := range c.Table.Columns {
 		add(c.Table.Columns[i].Name)
 	}
-	for _, name := range named { // a step can reduce a delete to its key
+	for _, name := range named { // a step can reduce a delete to its key, and its table with it
 		if c.Op == change.Delete && row.Get(name) == nil {
 			add(name)
 		}
 	}
-	return row, before
+	return row, before, unknown
 }

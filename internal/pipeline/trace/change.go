@@ -117,6 +117,10 @@ func (a attempt) filter() (_ api.Verdict, isFiltered bool) {
 		return verdict(api.VerdictFiltered, api.CauseOrigins, "the target's origins are %s, without %s",
 			strings.Join(a.Origins, " and "), a.Origin), true
 	}
+	if a.Steps.IsStale && a.Origins != nil {
+		const cause = "a step drops or moves the row, which only the copies follow"
+		return verdict(api.VerdictFiltered, api.CauseStep, cause), true
+	}
 	if a.Steps.Result == Drops || a.Steps.Result == Deletes && a.Origins == nil {
 		return a.Steps.verdict(), true
 	}

@@ -136,6 +136,8 @@ type Passage struct {
 	// Step labels the step that has decided. IsWhen is true for the target's condition.
 	Step   string
 	IsWhen bool
+	// IsStale means that the results only remove stale rows from the copies, and are no events.
+	IsStale bool
 	// Why completes "because …" for NotRun.
 	Why string
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/stored"
@@ -53,6 +54,9 @@ func (e *Engine) Follow(ctx context.Context, steps []definition.Step, table stri
 			continue
 		}
 		at := trace.Passage{Step: s.Label, IsWhen: s.Label == stored.WhenLabel}
+		if at.IsWhen && areStale(results) {
+			break
+		}
 		hadRow := hasRow(results)
 		results, at.Result, at.Why = e.runStep(ctx, s, results)
 		if at.Result != trace.Passes {
@@ -62,7 +66,15 @@ func (e *Engine) Follow(ctx context.Context, steps []definition.Step, table stri
 			passage = trace.Passage{Result: trace.Deletes, Step: s.Label}
 		}
 	}
+	passage.IsStale = areStale(results)
 	return passage, results
+}
+
+// areStale reports whether all messages only remove a step's stale results from the copies.
+func areStale(messages []api.NodeMessage) bool {
+	isMark := func(h api.NodeHeader) bool { return h.Key == tableevent.StaleHeader }
+	isEvent := func(m api.NodeMessage) bool { return !slices.ContainsFunc(m.Headers, isMark) }
+	return !slices.ContainsFunc(messages, isEvent)
 }
 
 // runStep returns a step's results. For trace.NotRun, it says why.
@@ -96,6 +108,9 @@ func (e *Engine) runStep(ctx context.Context, s definition.Step, in []api.NodeMe
 		for _, made := range o.Messages {
 			next := in[i]
 			next.Key, next.Value = made.Key, made.Value
+			if areStale([]api.NodeMessage{made}) {
+				next.Headers = made.Headers
+			}
 			out = append(out, next)
 		}
 	}

@@ -24,8 +24,11 @@ export type Config<S extends Settings> = {
   readonly [K in keyof S]: S[K] extends { required: true } | { default: string } ? Value<S[K]> : Value<S[K]> | undefined;
 };
 
+/** The handler's result that leaves out only this change. The copies keep the row, whereas null removes it. */
+export const IGNORE: unique symbol = Symbol.for("millrace.ignore");
+
 /** What becomes of a record: null drops it. */
-export type Outcome = Record | readonly Record[] | null;
+export type Outcome = Record | readonly Record[] | typeof IGNORE | null;
 
 export interface Definition<S extends Settings> {
   name: string;
@@ -102,7 +105,7 @@ function read(settings: Settings, given: { [name: string]: string }): { [name: s
 }
 
 /** What happened to one record. */
-export type Handled = { records: readonly Record[] } | Failure;
+export type Handled = { records: readonly Record[]; ignore?: boolean } | Failure;
 
 /** Why a handler has failed. */
 export interface Failure {
@@ -121,8 +124,8 @@ export async function one<S extends Settings>(
 ): Promise<Handled> {
   try {
     const out: unknown = await f.handle(record, config, call);
-    if (out === null) {
-      return { records: [] };
+    if (out === null || out === IGNORE) {
+      return { records: [], ignore: out === IGNORE };
     }
     const records: unknown[] = Array.isArray(out) ? out : [out];
     if (!records.every((r) => r instanceof Record)) {

@@ -1,10 +1,11 @@
-import { type Config, configurable, type Definition, failure, type Settings, withDefaultCall } from "./function.js";
+import type { Config, Definition, Settings } from "./function.js";
+import { configurable, failure, IGNORE, withDefaultCall } from "./function.js";
 import type { Call, Job } from "./lanes.js";
 import { Action, Change, type ChangeBatch, type ChangeResult, Type } from "./proto/transform/v1/transform.js";
 import { readContext, readValues, RowChange, State, type Values, writeValues } from "./row-change.js";
 
-/** The result for a change: null drops it. */
-export type ChangeOutcome = RowChange | readonly RowChange[] | null;
+/** The result for a change: null drops the row, which then leaves the copies. IGNORE leaves out only the change. */
+export type ChangeOutcome = RowChange | readonly RowChange[] | typeof IGNORE | null;
 
 export interface ChangeDefinition<S extends Settings> extends Omit<Definition<S>, "handle"> {
   /** Deletes pass without a call. With this option the handler gets them, and may change keys, tables and topics. */
@@ -41,6 +42,7 @@ export const SKIPPED: ChangeResult = {
   trace: "",
   retryAfterMs: 0n,
   late: false,
+  ignore: false,
   reports: [],
 };
 
@@ -58,13 +60,14 @@ export function changeJob<S extends Settings>(
     try {
       const state = f.state ? new State(states[c.group]) : undefined;
       const change = input(c, state);
-      const made = outputs(await f.handle(change, config, call), c);
+      const out = await f.handle(change, config, call);
+      const made = out === IGNORE ? [] : outputs(out, c);
       const reports = encodeReports(change.reports);
       if (state?.update) {
         states[c.group] = state.update.value;
       }
       const action = made.length > 0 ? Action.ACTION_REPLACE : Action.ACTION_DROP;
-      return { ...SKIPPED, action, changes: made, state: state?.update, reports };
+      return { ...SKIPPED, action, changes: made, state: state?.update, reports, ignore: out === IGNORE };
     } catch (e) {
       const failed = failure(e, c.sample, rowLabel(c)); // a handler may well reject invented values
       if (failed.retriable) {
@@ -96,7 +99,7 @@ export function input(c: Change, state: State | undefined): RowChange {
   const commitTime = c.commitTimeMs === 0n ? null : new Date(Number(c.commitTimeMs));
   const changed = op === "insert" ? c.row.map((f) => f.name) : c.changed;
   const source = { origin, transaction, commitTime, changed, context: readContext(c.context), traceparent };
-  return new RowChange({ id, op, schema, table, key, row, before, sample, state, ...source });
+  return new RowChange({ id, op, schema, table, key, row, before, sample, state, unknown: c.unknown, ...source });
 }
 
 function outputs(out: unknown, from: Change): Change[] {
@@ -106,9 +109,10 @@ function outputs(out: unknown, from: Change): Change[] {
   }
   return list.map((c) => {
     if (!(c instanceof RowChange)) {
-      throw new TypeError("the handler must return a change, a list of changes, or null to drop it");
+      throw new TypeError("the handler must return a change, a list of changes, IGNORE, or null to drop it");
     }
     const { op, table, key, topic } = c;
-    return { ...from, id: "", before: [], changed: [], op, table, key, topic, row: writeValues(c.row, from.row) };
+    const row = writeValues(c.row, from.row);
+    return { ...from, id: "", before: [], changed: [], unknown: [], op, table, key, topic, row };
   });
 }

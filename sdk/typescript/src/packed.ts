@@ -24,6 +24,7 @@ export function unpack(packed: PackedChanges, shapes: Change[]): Change[] {
     return {
       ...shape,
       changed: [...shape.changed],
+      unknown: [...shape.unknown],
       group: packed.groups[i]!,
       commitTimeMs: packed.commitTimesMs[i]!,
       context: packed.contexts.length > 0 ? packed.contexts[packed.contextIndexes[i]!]! : shape.context,

@@ -1,3 +1,4 @@
+import { changedColumns } from "./changed.js";
 import { parseJson, writeJson } from "./json.js";
 import { type Field, type StateUpdate, Type } from "./proto/transform/v1/transform.js";
 
@@ -109,10 +110,12 @@ export class RowChange {
   /** Null if the source does not tell it, and for a snapshot. */
   readonly commitTime: Date | null = null;
   /**
-   * The columns that may have changed, including those with an unknown old value. An insert changes all columns, and a
-   * delete none.
+   * The columns that have changed. An insert changes all columns, and a delete none. A use whose answer depends on a
+   * column in `unknown` throws UnknownOldValueError.
    */
   readonly changed: readonly string[] = [];
+  /** The columns that may or may not have changed, because their old values are unknown. */
+  readonly unknown: readonly string[] = [];
   /** It is empty if the transaction has none. */
   readonly context: Context = NO_CONTEXT;
   /** The W3C trace context of this call. It is empty unless the change is traced. */
@@ -122,6 +125,7 @@ export class RowChange {
 
   constructor({ state, ...fields }: Partial<RowChange>) {
     Object.assign(this, fields);
+    this.changed = changedColumns(this.changed, this.unknown, this.schema, this.table);
     this.snapshot = fields.snapshot ?? (this.sample || this.origin !== "log");
     this.#state = state;
   }

@@ -231,7 +231,8 @@ async function result<S extends Settings>(
   }
   try {
     const records = out.records.map((o) => output(o, r.topic));
-    return { ...KEEP, action: records.length > 0 ? Action.ACTION_REPLACE : Action.ACTION_DROP, records };
+    const action = records.length > 0 ? Action.ACTION_REPLACE : Action.ACTION_DROP;
+    return { ...KEEP, action, records, ignore: out.ignore ?? false };
   } catch (e) {
     return fail({ reason: `the handler returned a record that can't be written: ${reason(e)}`, retriable: false });
   }
@@ -245,6 +246,7 @@ const UNSTARTED: Result = {
   trace: "",
   retryAfterMs: 0n,
   late: false,
+  ignore: false,
 };
 const KEEP: Result = { ...UNSTARTED, action: Action.ACTION_KEEP };
 

@@ -1,5 +1,5 @@
 // The function of changes_test.go. The table's name selects what it does.
-import { Exact, onChange, RetryError, serve } from "../../../sdk/typescript/dist/src/index.js";
+import { Exact, IGNORE, onChange, RetryError, serve } from "../../../sdk/typescript/dist/src/index.js";
 
 let waiting = 0;
 let open;
@@ -20,7 +20,12 @@ async function handle(change) {
     if (row.do === "retry") throw new RetryError("away");
     if (row.do === "fail" || row.do === "panic") throw new Error(row.do);
   } else if (change.table === "origins") {
-    row.do = [change.origin, change.snapshot, change.transaction, change.commitTime / 1000, change.changed].join(" ");
+    const columns = change.unknown.length > 0 ? change.unknown : change.changed;
+    row.do = [change.origin, change.snapshot, change.transaction, change.commitTime / 1000, columns].join(" ");
+  } else if (change.table === "filtered") {
+    if (row.do === "list") change.changed.some((name) => name === "do");
+    if (row.do === "drop") return null;
+    return row.do.startsWith("ask-") && change.copy().changed.includes(row.do.slice(4)) ? change : IGNORE;
   } else if (change.table === "odd") {
     return undefined;
   } else if (change.table === "waiting") {

@@ -4,13 +4,13 @@ import asyncio
 import copy
 from decimal import Decimal
 
-from millrace import RetryError, RowChange, on_change
+from millrace import IGNORE, Ignore, RetryError, RowChange, on_change
 
 barrier: list[asyncio.Event] = []
 
 
 @on_change(name="changes", state=True)
-async def handle(change: RowChange) -> RowChange:
+async def handle(change: RowChange) -> RowChange | Ignore | None:
     row = change.row
     if change.table == "renamed":
         change.row = {name if name == "id" else name + "2": copy.deepcopy(value) for name, value in row.items()}
@@ -30,7 +30,13 @@ async def handle(change: RowChange) -> RowChange:
     elif change.table == "origins":
         seconds = int(change.commit_time.timestamp()) if change.commit_time else 0
         snapshot = str(change.snapshot).lower()
-        row["do"] = f"{change.origin} {snapshot} {change.transaction} {seconds} {','.join(change.changed)}"
+        row["do"] = f"{change.origin} {snapshot} {change.transaction} {seconds} {','.join(change.unknown or change.changed)}"
+    elif change.table == "filtered":
+        if row["do"] == "list":
+            list(change.changed)
+        if row["do"] == "drop":
+            return None
+        return change if row["do"].startswith("ask-") and row["do"][4:] in change.changed else IGNORE
     elif change.table == "odd":
         return 200  # type: ignore[return-value]
     elif change.table == "waiting":

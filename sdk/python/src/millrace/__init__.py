@@ -8,6 +8,7 @@
 
 The handler gets a Record and returns what becomes of it: the record (changed or not, or routed by setting its topic), a list of records, None or an
 empty list to drop it; an exception fails it with the reason. It gets the records of one key in order.
+A dropped update removes its row from a pipeline's copies. To leave out only the change, return IGNORE.
 
 For the rows of tables, use @on_change: its handler gets a typed RowChange in any format, and can keep state.
 A target with @on_transaction gets all changes of a transaction in one call.
@@ -15,20 +16,24 @@ A target with @on_transaction gets all changes of a transaction in one call.
 
 from ._change import Json, RowChange, State
 from ._change_server import on_change
-from ._record import Change, Record, RetryError
+from ._changed import UnknownOldValueError
+from ._record import IGNORE, Change, Ignore, Record, RetryError
 from ._server import ConfigKey, Function, function
 from ._transaction import Transaction, on_transaction
 
 __all__ = [
+    "IGNORE",
     "Change",
     "ConfigKey",
     "Function",
+    "Ignore",
     "Json",
     "Record",
     "RetryError",
     "RowChange",
     "State",
     "Transaction",
+    "UnknownOldValueError",
     "function",
     "on_change",
     "on_transaction",

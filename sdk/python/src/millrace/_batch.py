@@ -22,6 +22,8 @@ class Shape:
         self.before = {f.name: (at, f.type) for at, f in enumerate(c.before, len(c.row))}
         self.width = len(c.row) + len(c.before)
         self.changed: list[str] = list(self.row if c.op == "insert" else c.changed)
+        self.unknown: list[str] = list(c.unknown)
+        self.name: tuple[str, str] = (c.schema, c.table)
 
 
 def _pack(changes: Iterable[pb.Change]) -> pb.PackedChanges:

@@ -5,11 +5,12 @@ from __future__ import annotations
 import dataclasses
 import json
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
+from ._changed import PartlyChanged, changed_columns
 from ._proto import transform_pb2 as pb
 
 if TYPE_CHECKING:
@@ -89,14 +90,20 @@ class RowChange:
     """The id of the transaction at the source. It is empty if the source does not tell it, and for a snapshot."""
     commit_time: datetime | None = None
     """None if the source does not tell it, and for a snapshot."""
-    changed: list[str] = dataclasses.field(default_factory=list)
-    """The columns that may have changed, including those with an unknown old value.
+    changed: Sequence[str] = dataclasses.field(default_factory=list)
+    """The columns that have changed. An insert changes all columns, and a delete none.
 
-    An insert changes all columns, and a delete none."""
+    A use whose answer depends on a column in `unknown` raises UnknownOldValueError."""
     context: dict[str, Any] = dataclasses.field(default_factory=dict)
     """The JSON object that the application has attached to the transaction. It is empty if there is none."""
     traceparent: str = ""
     """The W3C trace context of this call. It is empty unless the change is traced."""
+    unknown: list[str] = dataclasses.field(default_factory=list)
+    """The columns that may or may not have changed, because their old values are unknown."""
+
+    def __post_init__(self) -> None:
+        if self.unknown and not isinstance(self.changed, PartlyChanged):
+            self.changed = changed_columns(self.changed, self.unknown, self.schema, self.table)
 
     def report(self, row: dict[str, Any]) -> None:
         """Adds a row to the pipeline's reports, such as a broken rule. It counts only if the handler succeeds."""
@@ -167,7 +174,8 @@ _LAZY: dict[str, Callable[[Input], Any]] = {
     "context": lambda given: read_context(given.batch.context(given.index)),
     "traceparent": lambda given: given.batch.traceparent(given.index),
     "key": lambda given: list(given.shape.key),
-    "changed": lambda given: list(given.shape.changed),
+    "changed": lambda given: changed_columns(given.shape.changed, given.shape.unknown, *given.shape.name),
+    "unknown": lambda given: list(given.shape.unknown),
     "state": lambda _: _NoState(),
 }
 for _name, _read in _LAZY.items():

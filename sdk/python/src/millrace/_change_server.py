@@ -11,6 +11,7 @@ from ._calls import settle
 from ._change import RowChange, State, write_value
 from ._lanes import Job
 from ._proto import transform_pb2 as pb
+from ._record import IGNORE
 from ._server import ConfigKey, Function, _failed, _serve_if_main
 
 
@@ -81,7 +82,7 @@ def _result(
         edits = given.edits(out)
         if edits is not None:
             return edits
-    made = [] if out is None else out if isinstance(out, (list, tuple)) else [out]
+    made = [] if out is None or out is IGNORE else out if isinstance(out, (list, tuple)) else [out]
     if len({id(x) for x in made}) < len(made):
         raise ValueError("the handler returned one change twice; change.copy() makes another one")
     for x in made:
@@ -89,7 +90,9 @@ def _result(
             raise TypeError(f"the handler returned a {type(x).__name__} instead of a change")
     changes = [given.whole(x) for x in made]
     action = pb.ACTION_REPLACE if changes else pb.ACTION_DROP
-    return pb.ChangeResult(action=action, changes=changes, state=update, reports=encode_reports(reports or ()))
+    return pb.ChangeResult(
+        action=action, changes=changes, state=update, reports=encode_reports(reports or ()), ignore=out is IGNORE
+    )
 
 
 def _hint_on_old_values(e: Exception, given: Input) -> str:
@@ -116,8 +119,9 @@ def on_change(
     serve: bool | None = None,
     deterministic: bool = False,
 ) -> Callable[[Callable[..., Any]], Function]:
-    """Like @function, for a handler that takes a RowChange and returns it, a list of changes, or None to drop it.
+    """Like @function, for a handler that takes a RowChange and returns it, or a list of changes.
 
+    None drops the row, which then leaves the copies. IGNORE leaves out only this change.
     Deletes pass without a call. With `deletes`, the handler gets them too, and may change keys, tables and topics.
     With `state`, change.state belongs to the row's key, or to the values of the columns in `state_key`.
     `deterministic` declares that the result depends only on the row and the settings, and that the handler has no side

@@ -1,7 +1,18 @@
 """Records, and the change events in them."""
 
+import enum
 import json
-from typing import Any, Dict, List, Optional, Tuple, Union
+from typing import Any, Dict, Final, List, Optional, Tuple, Union
+
+
+class Ignore(enum.Enum):
+    """The type of IGNORE."""
+
+    IGNORE = "ignore"
+
+
+IGNORE: Final = Ignore.IGNORE
+"""The handler's result that leaves out only this change. The copies keep the row, whereas None removes it."""
 
 
 class RetryError(Exception):

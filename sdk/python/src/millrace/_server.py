@@ -19,7 +19,7 @@ from ._input import wait_for_end_of_input
 from ._lanes import Job
 from ._proto import transform_pb2 as pb
 from ._proto import transform_pb2_grpc as rpc
-from ._record import Record, RetryError
+from ._record import IGNORE, Ignore, Record, RetryError
 from ._stream import Stream
 
 Handler = Callable[..., Any]
@@ -206,9 +206,11 @@ def _milliseconds(seconds: Any) -> int:
         return 0
 
 
-def _result(given: Record, out: Union[Record, Iterable[Record], None]) -> Any:
+def _result(given: Record, out: Union[Record, Iterable[Record], Ignore, None]) -> Any:
     if out is None:
         return _DROP
+    if out is IGNORE:
+        return _IGNORE
     if isinstance(out, Record):
         # Bytes do not change, so the same ones say what the worker has.
         if (
@@ -233,6 +235,7 @@ def _result(given: Record, out: Union[Record, Iterable[Record], None]) -> Any:
 
 
 _DROP = pb.Result(action=pb.ACTION_DROP)
+_IGNORE = pb.Result(action=pb.ACTION_DROP, ignore=True)
 _KEEP = pb.Result(action=pb.ACTION_KEEP)
 
 

@@ -21,7 +21,7 @@ from ._calls import wait
 from ._change import write_value
 from ._change_server import ChangeFunction, failure
 from ._proto import transform_pb2 as pb
-from ._record import RetryError
+from ._record import IGNORE, RetryError
 from ._server import ConfigKey, Function, _serve_if_main
 
 __all__ = ["INDEX", "on_rows", "with_column"]
@@ -73,8 +73,9 @@ def _table(inputs: list[Input]) -> pa.Table:
 
 def _results(given: pa.Table, out: Any) -> list[pb.ChangeResult | list[Edit]]:
     """Returns the edits of each row that is in `out`, and drops the others."""
-    results: list[pb.ChangeResult | list[Edit]] = [pb.ChangeResult(action=pb.ACTION_DROP)] * len(given)
-    if out is None:
+    dropped = pb.ChangeResult(action=pb.ACTION_DROP, ignore=out is IGNORE)
+    results: list[pb.ChangeResult | list[Edit]] = [dropped] * len(given)
+    if out is None or out is IGNORE:
         return results
     if not isinstance(out, pa.Table):
         raise TypeError(f"the handler returned a {type(out).__name__} instead of a pyarrow.Table")
@@ -140,6 +141,7 @@ def on_rows(
 
     The handler may change, add and remove columns, and leave out rows. The result of a row must not depend on the
     other rows. The schema's metadata has schema, table, op and origin. Deletes of rows with a key pass without a call.
+    A row that it leaves out also leaves the copies. IGNORE leaves out all changes of the call, and the copies stay.
     If the handler raises, it is called again with fewer rows, so that only the bad ones fail."""
 
     def wrap(handler: Callable[..., Any]) -> Function:

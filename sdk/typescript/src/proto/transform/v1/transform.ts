@@ -32,7 +32,7 @@ export enum Action {
   ACTION_KEEP = 1,
   /** ACTION_REPLACE - The record is replaced by records: one (changed or routed) or many (split), in that order. */
   ACTION_REPLACE = 2,
-  /** ACTION_DROP - The record is left out, and counted. */
+  /** ACTION_DROP - The record is left out, and counted. If it updates a row, the row leaves the copies, unless the result has ignore. */
   ACTION_DROP = 3,
   /** ACTION_FAIL - The record can't be handled: reason says why. The task's errors.tolerance decides what happens. */
   ACTION_FAIL = 4,
@@ -229,6 +229,8 @@ export interface Result {
   retryAfterMs: bigint;
   /** With retriable: the handler has exceeded Configure.change_timeout_ms. The worker supplies the reason. */
   late: boolean;
+  /** With DROP: only this change is left out, and the copies keep the row as they have it. */
+  ignore: boolean;
 }
 
 export interface OutputRecord {
@@ -325,14 +327,19 @@ export interface Change {
   /** The commit time in ms since the Unix epoch. 0 if it is unknown, and for rows that do not come from the log. */
   commitTimeMs: bigint;
   /**
-   * The columns that an update may have changed. A column with an unknown old value is among them. Empty for inserts,
-   * which change all of their columns, and for deletes.
+   * The columns that an update may have changed, including those in unknown. Empty for inserts, which change all of
+   * their columns, and for deletes.
    */
   changed: string[];
   /** The JSON object that the application has attached to the transaction, or empty. */
   context: Buffer;
   /** The W3C trace context of this call, if the change is traced. It differs between retries. */
   traceparent: string;
+  /**
+   * The columns of changed that may also be unchanged, because their old values are unknown, in the same order. A
+   * function should fail the change if its result depends on that.
+   */
+  unknown: string[];
 }
 
 /** Field is a column's value. */
@@ -398,6 +405,8 @@ export interface ChangeResult {
   late: boolean;
   /** Rows for the pipeline's reports. The worker reads only their field row, and ignores them with FAIL. */
   reports: Change[];
+  /** As in Result. */
+  ignore: boolean;
 }
 
 export interface StateUpdate {
@@ -1547,7 +1556,16 @@ export const BatchResult: MessageFns<BatchResult> = {
 };
 
 function createBaseResult(): Result {
-  return { action: 0, records: [], reason: "", retriable: false, trace: "", retryAfterMs: 0n, late: false };
+  return {
+    action: 0,
+    records: [],
+    reason: "",
+    retriable: false,
+    trace: "",
+    retryAfterMs: 0n,
+    late: false,
+    ignore: false,
+  };
 }
 
 export const Result: MessageFns<Result> = {
@@ -1575,6 +1593,9 @@ export const Result: MessageFns<Result> = {
     }
     if (message.late !== false) {
       writer.uint32(56).bool(message.late);
+    }
+    if (message.ignore !== false) {
+      writer.uint32(64).bool(message.ignore);
     }
     return writer;
   },
@@ -1646,6 +1667,14 @@ export const Result: MessageFns<Result> = {
             }
 
             message.late = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.ignore = reader.bool();
             continue;
           }
         }
@@ -2199,6 +2228,7 @@ function createBaseChange(): Change {
     changed: [],
     context: Buffer.alloc(0),
     traceparent: "",
+    unknown: [],
   };
 }
 
@@ -2254,6 +2284,9 @@ export const Change: MessageFns<Change> = {
     }
     if (message.traceparent !== "") {
       writer.uint32(130).string(message.traceparent);
+    }
+    for (const v of message.unknown) {
+      writer.uint32(138).string(v!);
     }
     return writer;
   },
@@ -2397,6 +2430,14 @@ export const Change: MessageFns<Change> = {
             }
 
             message.traceparent = reader.string();
+            continue;
+          }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.unknown.push(reader.string());
             continue;
           }
         }
@@ -2812,6 +2853,7 @@ function createBaseChangeResult(): ChangeResult {
     retryAfterMs: 0n,
     late: false,
     reports: [],
+    ignore: false,
   };
 }
 
@@ -2846,6 +2888,9 @@ export const ChangeResult: MessageFns<ChangeResult> = {
     }
     for (const v of message.reports) {
       Change.encode(v!, writer.uint32(74).fork()).join();
+    }
+    if (message.ignore !== false) {
+      writer.uint32(80).bool(message.ignore);
     }
     return writer;
   },
@@ -2933,6 +2978,14 @@ export const ChangeResult: MessageFns<ChangeResult> = {
             }
 
             message.reports.push(Change.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.ignore = reader.bool();
             continue;
           }
         }
