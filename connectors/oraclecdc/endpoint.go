@@ -62,7 +62,11 @@ func (t *source) Survey(ctx context.Context, config map[string]string) (*connect
 			survey.ContextColumns = append(survey.ContextColumns, c.columns[i].name)
 		}
 		if !s.isOnlyContext(table) {
-			survey.Tables = append(survey.Tables, connectors.SurveyedTable{Table: table.Table, Topic: table.topic})
+			surveyed := connectors.SurveyedTable{Table: table.Table, Topic: table.topic}
+			if !c.logged {
+				surveyed.PartialOldRows, surveyed.OldRowsFix = true, "run "+logAllColumnsSQL(table)
+			}
+			survey.Tables = append(survey.Tables, surveyed)
 		}
 		survey.Findings = append(survey.Findings, findingsOf(table, c.logged)...)
 	}
@@ -72,12 +76,16 @@ func (t *source) Survey(ctx context.Context, config map[string]string) (*connect
 	return survey, nil
 }
 
+func logAllColumnsSQL(t *table) string {
+	return "ALTER TABLE " + quote(t.owner) + "." + quote(t.name) + " ADD SUPPLEMENTAL LOG DATA (ALL) COLUMNS"
+}
+
 func findingsOf(t *table, logged bool) (found []connectors.Finding) {
 	if !logged {
 		found = append(found, connectors.Finding{
 			Code: connectors.CodeLogIncomplete, Table: t.id(),
 			Message: fmt.Sprintf("The log lacks columns of the updates and deletes of table %s.", t.id()),
-			Fix:     "ALTER TABLE " + quote(t.owner) + "." + quote(t.name) + " ADD SUPPLEMENTAL LOG DATA (ALL) COLUMNS",
+			Fix:     logAllColumnsSQL(t),
 		})
 	}
 	if len(t.left) > 0 {

@@ -25,6 +25,7 @@ func (p expressionCheck) checkCondition() {
 		return
 	}
 	p.checkReads("The condition", "when", exprcolumns.Analyze(p.target.When))
+	p.oldValues.checkCondition(p.planRun, p.target)
 	typePlanner{p.planRun, p.rows}.checkCondition(p.target)
 	for _, i := range p.tablesFor(p.target) {
 		p.checkLiterals(i, p.rows[i])
@@ -38,16 +39,16 @@ func (p expressionCheck) checkTemplates() {
 	}
 	for _, x := range p.target.Endpoint.Target.Templates(p.TargetConfig(p.target, nil)) {
 		reader := "The target's " + x.Name
-		reads := exprcolumns.Usage{Required: x.Columns, Old: x.OldColumns, AllOld: x.AllOld}
-		p.checkReads(reader, x.Name, reads)
+		p.checkReads(reader, x.Name, exprcolumns.Usage{Required: x.Columns})
+		p.oldValues.checkTemplate(p.planRun, p.target, x, reader)
 		if x.Context {
 			p.contexts.checkReads(p.planRun, p.target.Name, reader, x.ContextMembers)
 		}
 	}
 }
 
-// checkReads checks the columns and old values that the expression in a target's key reads. reader
-// begins a sentence.
+// checkReads checks the columns that the expression in a target's key reads. reader begins a
+// sentence.
 func (p expressionCheck) checkReads(reader, key string, reads exprcolumns.Usage) {
 	indexes := p.tablesFor(p.target)
 	for _, column := range reads.Required {
@@ -79,7 +80,6 @@ func (p expressionCheck) checkReads(reader, key string, reads exprcolumns.Usage)
 			Message: fmt.Sprintf("%s names the column %s, which %s.", reader, column, which),
 		})
 	}
-	p.oldValues.checkTarget(p.planRun, p.target, reads, api.SeverityWarning, reader+" needs old values")
 }
 
 // checkLiterals finds a condition that compares a table's column with a value of another type.

@@ -9,6 +9,8 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/revision"
@@ -37,50 +39,122 @@ func (s *Planner) newOldValueCheck(ctx context.Context, c *revision.Change) oldV
 
 // oldValueReader is a condition, template, step or target that uses old values.
 type oldValueReader struct {
-	exprcolumns.Usage
+	// needs returns the column or variable that it lacks in the changes of a gap, or "".
+	needs func(exprcolumns.Gap) string
+	// ops are the operations whose old values it may read.
+	ops            []string
 	part, severity string
-	// need begins a problem's message.
-	need string
+	// subject begins a problem's message, and effect ends it.
+	subject, effect string
+	// decides means that the reader cannot do without the values.
+	decides bool
 	// behind has the steps between the source and the reader.
 	behind []definition.Step
 }
 
-// oldValueGap says why a reader lacks old values, as a clause, and how it gets them.
-type oldValueGap struct{ cause, fix string }
+// oldValueGap is a loss of old values on the way to a reader.
+type oldValueGap struct {
+	// cause is a clause, and fix says how the reader gets the values.
+	cause, fix string
+	// columns are the only ones that lack old values. Nil means all but the key.
+	columns []string
+	// knowsChanged means that the columns which pass unchanged still tell whether they have
+	// changed.
+	knowsChanged bool
+}
 
-// checkTable reports the old values of a table that do not reach a reader.
-func (c oldValueCheck) checkTable(p *planRun, r oldValueReader, table int) {
-	if !r.NeedsOldValues() {
-		return
+const rowsWait = " A change whose result depends on them would wait."
+
+// expressionReader describes an expression that decides about changes. isRunning means that the
+// pipeline has it already; it must then not prevent other edits.
+func expressionReader(text, subject string, isRunning bool) oldValueReader {
+	r := oldValueReader{
+		needs: func(gap exprcolumns.Gap) string { return exprcolumns.NeededOld(text, gap) },
+		ops:   []string{change.Update}, severity: api.SeverityError, subject: subject, effect: rowsWait, decides: true,
 	}
-	var gaps []oldValueGap
-	surveyed, name := p.surveyed[table], p.out.Tables[table].Table
-	if surveyed.PartialOldRows {
-		gaps = append(gaps, oldValueGap{"the source does not log them", surveyed.OldRowsFix})
+	if isRunning {
+		r.severity = api.SeverityWarning
 	}
-	for _, step := range r.behind {
-		if root := step.Keys[definition.KeyJoinTable]; root != "" && strings.HasSuffix("."+name, "."+root) {
-			gaps = nil // the join has stored the rows
-		} else if gap := c.gapOf(step, r.Usage); gap.cause != "" && step.Applies(name) {
-			gaps = append(gaps, gap)
+	return r
+}
+
+// needsOfUsage returns oldValueReader.needs for a reader of which only the columns are known.
+func needsOfUsage(reads exprcolumns.Usage) func(exprcolumns.Gap) string {
+	return func(gap exprcolumns.Gap) string {
+		if at := slices.IndexFunc(reads.Old, gap.IsUnknown); at >= 0 {
+			return reads.Old[at]
 		}
-	}
-	for _, gap := range gaps {
-		p.add(r.severity, r.part, connectors.Finding{
-			Code: connectors.CodeOldValuesMissing, Table: name, Fix: gap.fix,
-			Message: fmt.Sprintf("%s, but %s for table %s. A column with an unknown old value counts as changed.",
-				r.need, gap.cause, name),
-		})
+		if reads.AllOld {
+			return "before"
+		}
+		return ""
 	}
 }
 
-// gapOf returns the zero value if a step gives a reader all its old values.
-func (c oldValueCheck) gapOf(step definition.Step, reads exprcolumns.Usage) oldValueGap {
+// gapsOf returns the losses of a table's old values before a reader.
+func (c oldValueCheck) gapsOf(surveyed connectors.SurveyedTable, name string, behind []definition.Step,
+) (gaps []oldValueGap) {
+	if surveyed.PartialOldRows {
+		gaps = append(gaps, oldValueGap{cause: "the source does not log them", fix: surveyed.OldRowsFix})
+	}
+	for _, step := range behind {
+		if root := step.Keys[definition.KeyJoinTable]; root != "" && strings.HasSuffix("."+name, "."+root) {
+			gaps = nil // the join has stored the rows
+		} else if gap := c.gapOf(step); gap.cause != "" && step.Applies(name) {
+			gaps = append(gaps, gap)
+		}
+	}
+	return gaps
+}
+
+// checkTable reports the old values of a table that do not reach a reader.
+func (c oldValueCheck) checkTable(p *planRun, r oldValueReader, table int) {
+	surveyed, name := p.surveyed[table], p.out.Tables[table].Table
+	key := change.KeyOf(surveyed.Table)
+	if len(key) == 0 { // a log has its whole rows, or only its inserts
+		return
+	}
+	for _, gap := range c.gapsOf(surveyed, name, r.behind) {
+		isUnknown := func(column string) bool {
+			return !slices.Contains(key, column) && (gap.columns == nil || slices.Contains(gap.columns, column))
+		}
+		for _, op := range r.ops {
+			need := r.needs(exprcolumns.Gap{
+				Op: op, Schema: surveyed.Table.Database, Table: surveyed.Table.Name, IsUnknown: isUnknown,
+				KnowsChanged: gap.knowsChanged,
+			})
+			if need != "" {
+				p.add(r.severity, r.part, r.describe(gap, name, op, need))
+				break
+			}
+		}
+	}
+}
+
+func (r oldValueReader) describe(gap oldValueGap, table, op, need string) connectors.Finding {
+	f := connectors.Finding{
+		Code: connectors.CodeOldValuesMissing, Table: table, Fix: gap.fix,
+		Message: fmt.Sprintf("%s, but %s for table %s.%s", r.subject, gap.cause, table, r.effect),
+	}
+	switch {
+	case !r.decides:
+	case op == change.Delete:
+		f.Message += fmt.Sprintf(" It reads %s of a deleted row: to decide about deletes without it, begin with "+
+			"op != 'delete' && or with op == 'delete' ||.", need)
+	default:
+		f.Message += fmt.Sprintf(" It reads %s; has(before.COLUMN) tests whether an old value is known.", need)
+	}
+	return f
+}
+
+// gapOf returns the zero value if a step passes on all old values.
+func (c oldValueCheck) gapOf(step definition.Step) oldValueGap {
 	if c.undeclared[step.Function] {
 		return oldValueGap{
-			"the function of " + step.Label + " is not declared deterministic, and so does not compute them",
-			"If the function has no state or side effects, set its option deterministic, and deploy it again. " +
+			cause: "the function of " + step.Label + " is not declared deterministic, and so does not compute them",
+			fix: "If the function has no state or side effects, set its option deterministic, and deploy it again. " +
 				"Otherwise move the step to the targets that need it.",
+			knowsChanged: true,
 		}
 	}
 	m, err := mapping.Compile(step.Mapping, definition.SampleCostMax)
@@ -88,47 +162,93 @@ func (c oldValueCheck) gapOf(step definition.Step, reads exprcolumns.Usage) oldV
 		return oldValueGap{}
 	}
 	const fix = "Let the mapping compute these columns only from row, key and table."
-	columns := slices.Clone(m.Usage().Volatile)
-	columns = slices.DeleteFunc(columns, func(name string) bool { return !reads.NeedsOld(name) })
-	switch {
-	case m.Usage().AllVolatile:
-		return oldValueGap{step.Label + " depends on more than the row, and cannot compute them", fix}
-	case len(columns) > 0:
-		return oldValueGap{step.Label + " cannot compute those of " + definition.Enumerate(columns), fix}
+	switch usage := m.Usage(); {
+	case usage.AllVolatile:
+		cause := step.Label + " depends on more than the row, and cannot compute them"
+		return oldValueGap{cause: cause, fix: fix, knowsChanged: true}
+	case len(usage.Volatile) > 0:
+		cause := step.Label + " cannot compute those of " + definition.Enumerate(usage.Volatile)
+		return oldValueGap{cause: cause, fix: fix, columns: usage.Volatile}
 	}
 	return oldValueGap{}
 }
 
 // checkMapping checks the old values that a step's mapping reads.
 func (c oldValueCheck) checkMapping(p *planRun, step definition.Step) {
-	route := (&stored.Pipeline{Spec: p.Spec}).Route("", step.Owner)
-	r := oldValueReader{
-		Usage: exprcolumns.Analyze(step.Mapping), part: step.Label, severity: api.SeverityWarning,
-		need:   "The expression needs old values",
-		behind: route[:slices.IndexFunc(route, func(s definition.Step) bool { return s.Label == step.Label })],
+	if !exprcolumns.Analyze(step.Mapping).NeedsOldValues() {
+		return
 	}
+	isRunning := slices.ContainsFunc(definition.EveryStep(p.Old.Spec), func(s definition.Step) bool {
+		return s.Mapping == step.Mapping && slices.Equal(s.Tables, step.Tables)
+	})
+	route := (&stored.Pipeline{Spec: p.Spec}).Route("", step.Owner)
+	r := expressionReader(step.Mapping, "The expression needs old values", isRunning)
+	r.part = step.Label
+	r.behind = route[:slices.IndexFunc(route, func(s definition.Step) bool { return s.Label == step.Label })]
 	for _, i := range p.tablesThrough(step) {
 		c.checkTable(p, r, i)
 	}
 }
 
-// checkTarget checks the old values that a target reads.
-func (c oldValueCheck) checkTarget(p *planRun, t definition.Target, reads exprcolumns.Usage, severity, need string) {
-	r := oldValueReader{Usage: reads, part: t.Name, severity: severity, need: need, behind: p.Next.Route("", t.Name)}
+// checkTarget checks the old values that a target reads. Loaded rows have none.
+func (c oldValueCheck) checkTarget(p *planRun, t definition.Target, r oldValueReader) {
+	if !slices.Contains(t.WantedOrigins(), tableevent.OriginLog) {
+		return
+	}
+	r.part, r.behind = t.Name, p.Next.Route("", t.Name)
 	for _, i := range p.tablesFor(t) {
 		c.checkTable(p, r, i)
 	}
 }
 
+// isRunning reports whether the pipeline already has a target with the same tables and expressions.
+func isRunning(p *planRun, t definition.Target) bool {
+	return slices.ContainsFunc(p.Old.Spec.Targets, func(old api.PipelineTarget) bool {
+		return definition.NameOf(old) == t.Name && old.When == t.When && slices.Equal(old.Tables, t.Tables)
+	})
+}
+
+// checkCondition checks a target's when.
+func (c oldValueCheck) checkCondition(p *planRun, t definition.Target) {
+	r := expressionReader(t.When, "The condition needs old values", isRunning(p, t))
+	r.ops = []string{change.Update, change.Delete}
+	c.checkTarget(p, t, r)
+}
+
+// checkTemplate checks an expression in a target's URL or config. subject names it.
+func (c oldValueCheck) checkTemplate(p *planRun, t definition.Target, x connectors.Template, subject string) {
+	r := oldValueReader{
+		needs: needsOfUsage(exprcolumns.Usage{Old: x.OldColumns, AllOld: x.AllOld}), ops: []string{change.Update},
+		severity: api.SeverityWarning, subject: subject + " needs old values",
+		effect: " The messages show " + mapping.Unknown + " for them.",
+	}
+	if x.Name == templateCondition {
+		r.effect, r.decides = rowsWait, true
+		if !isRunning(p, t) {
+			r.severity = api.SeverityError
+		}
+	}
+	c.checkTarget(p, t, r)
+}
+
+// templateCondition is the name of a connectors.Template that decides, where the others only show
+// values.
+const templateCondition = "condition"
+
 // checkWholeChanges checks a target that passes on old values, which its receiver may not need.
 func (c oldValueCheck) checkWholeChanges(p *planRun, t definition.Target) {
-	switch all := (exprcolumns.Usage{AllOld: true}); {
-	case !onlyPassesOldValues(t):
-	case t.Function != "": // it would repeat its side effect at each update
-		c.checkTarget(p, t, all, api.SeverityWarning, "The function needs old values if it reads changed or before")
-	default:
-		c.checkTarget(p, t, all, api.SeverityNote, "The target passes on old values")
+	if !onlyPassesOldValues(t) {
+		return
 	}
+	r := oldValueReader{
+		needs: needsOfUsage(exprcolumns.Usage{AllOld: true}), ops: []string{change.Update},
+		severity: api.SeverityNote, subject: "The target passes on old values", effect: " It marks them as unknown.",
+	}
+	if t.Function != "" {
+		r.severity, r.subject = api.SeverityWarning, "The function needs old values if it reads changed or before"
+		r.effect = " An update would wait if the handler asks whether such a column has changed."
+	}
+	c.checkTarget(p, t, r)
 }
 
 // onlyPassesOldValues reports whether a target gets whole changes, and has no condition on old values.

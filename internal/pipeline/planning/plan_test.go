@@ -134,8 +134,17 @@ func TestPlanChecksJoinsAndConditions(t *testing.T) {
 		"  - {name: f, function: f, when: \"row.total == '10'\"}":       "total of table shop.orders for text",
 		"  - {name: f, function: f, when: row.name}":                    "for true or false, but it is text",
 		"  - {name: f, url: 'http://h', tables: [orders]}":              "[{note old-values-missing",
-		chat + "a', tables: [orders], when: 'row.total > 1.5'}":         "[]",
-		"  - {name: f, function: f, tables: [orders]}":                  "as changed. ALTER TABLE orders  false false}]",
+		chat + "a', tables: [orders], when: 'row.id > 1.5'}":            "[]",
+		"  - {name: f, function: f, tables: [orders]}":                  "has changed. ALTER TABLE orders",
+
+		chat + `a', tables: [orders], when: '"total" in changed'}`:              "[{error old-values-missing",
+		chat + `a', tables: [orders], when: 'row.total > 1'}`:                   "op != 'delete' &&",
+		chat + `a', tables: [orders], when: 'op != "delete" && row.total > 1'}`: "[]",
+		chat + `a', tables: [orders], when: 'before.id != 1'}`:                  "[]",
+		chat + `a', tables: [orders], origins: [load], when: 'row.total > 1'}`:  "[]",
+		chat + `{{if before.total > 1}}a{{end}}', tables: [orders]}`:            "{error old-values-missing",
+		`steps: [{mapping: 'op != "update" || "total" in changed'}]`:            "[{error old-values-missing",
+		`steps: [{mapping: 'table != "other" || "total" in changed'}]`:          "[]",
 	} {
 		spec := fixture.Parse(t, fixture.Minimal+text)
 		p := planRun{
