@@ -25,6 +25,7 @@ var codesWithoutCase = map[connectors.Code]string{
 	connectors.CodeStepFails:         "TestFailingSteps follows its fix",
 	connectors.CodeValueExposed:      "TestProtect follows its fix",
 	connectors.CodeRowsParked:        "TestFailingSteps follows its fix",
+	connectors.CodeOldValuesMissing:  "TestUnknownOldValueIsNoChange follows its fix",
 	connectors.CodeRowRejected:       "TestRejectedRows follows its fix",
 	connectors.CodeUnapproved:        "TestChangesLoadLittle follows its fix",
 	connectors.CodeHelperTable:       "the status has a note instead, which TestPerconaSchemaChange follows",

@@ -50,19 +50,6 @@ var sourceAdviceCases = map[string]adviceCase{
 		code: connectors.CodeNoTables, kind: "mariadb", file: "tables: [t]", advice: "the patterns of the tables",
 		cause: atSource("RENAME TABLE t TO w"), follow: func(r adviceRun) { r.applyWith("", "tables: [u, w]") },
 	},
-	"condition on old values": {
-		code: connectors.CodeOldValuesMissing, advice: "millrace pipeline plan",
-		prepare: func(r *adviceRun) {
-			r.more = `{name: b, url: "kafka:///${table}", tables: [t], when: "'v' in changed"}`
-		},
-		cause: atSource("UPDATE t SET v = 7"),
-		follow: func(r adviceRun) {
-			file := filepath.Join(r.t.TempDir(), "pipeline.yaml")
-			check(r.t, os.WriteFile(file, []byte(r.fileWith("", "")), 0o600))
-			plan := output(r.t, r.pipeline("plan", "-f", file))
-			r.write(string(regexp.MustCompile(`ALTER TABLE "public".* FULL`).Find(plan)), "UPDATE t SET v = 8")
-		},
-	},
 	"ids of two types": {
 		code: connectors.CodeKeysCollide, kind: noSQL, advice: "give _id one type",
 		prepare: func(r *adviceRun) {

@@ -185,7 +185,7 @@ func TestContractsBehindTheSource(t *testing.T) {
 		r.apply(r.file(
 			"steps: [{join: {table: orders, with: {user: {table: users, on: user_id=id, columns: ["+name+"]}}}}]",
 			`steps: [{mapping: 'row.change("`+pin+`", "***")', tables: [cards]}]`,
-			`tables: [cards], when: '`+when+`', steps: [{mapping: 'row.without("`+pin+`")'}]`))
+			`tables: [cards], when: 'op != "delete" && `+when+`', steps: [{mapping: 'row.without("`+pin+`")'}]`))
 		r.wait("p")
 	}
 	apply("name", "pin", "row.vip == 1")

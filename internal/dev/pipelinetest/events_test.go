@@ -29,7 +29,7 @@ func TestEventTargets(t *testing.T) {
 	stream, file := testkit.UniqueName("shop"), filepath.Join(t.TempDir(), "changes")
 	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: "%s"}], targets: [
 		{name: queue, url: "redis://%s/0?stream=%s.${table}"}, {name: endpoint, url: "%s/in?shop=1"},
-		{name: chat, url: "webhook+%s/hook", when: "row.total > 100"},
+		{name: chat, url: "webhook+%s/hook", when: "op != 'delete' && row.total > 100"},
 		{name: trail, url: "audit+%s?table=trail"},
 		{name: lines, class: FileStreamSink, config: {file: "%s", value.converter: string}}]}`,
 		source.url(), queue, stream, endpointURL, chatURL, strings.Split(trail.url, "?")[0], file))

@@ -3,14 +3,14 @@
 import secrets
 import sys
 
-from millrace import RowChange, on_change
+from millrace import IGNORE, Ignore, RowChange, on_change
 
 KIND = sys.argv[1]
 CREATES = KIND in ("split", "days")
 
 
 @on_change(name=KIND, state=KIND in ("count", "first"), deletes=CREATES, deterministic=CREATES)
-def handle(change: RowChange) -> RowChange | list[RowChange] | None:
+def handle(change: RowChange) -> RowChange | list[RowChange] | Ignore | None:
     if KIND == "mask":
         change.row["mail"] = secrets.token_hex(4)
         if change.row["state"] == "vip":
@@ -24,7 +24,7 @@ def handle(change: RowChange) -> RowChange | list[RowChange] | None:
         change.state.set(change.row["calls"])
     elif KIND == "first":
         if change.state.get() is not None:
-            return None
+            return IGNORE
         change.state.set(True)
     elif KIND == "split":
         other = change.copy()
