@@ -66,7 +66,7 @@ func TestRejectedRows(t *testing.T) {
 }
 
 // failingCondition fails on the status bad, which is no number.
-const failingCondition = "row.status != 'bad' || int(row.status) > 0"
+const failingCondition = "op == 'delete' || row.status != 'bad' || int(row.status) > 0"
 
 type rejectionRun struct {
 	node
