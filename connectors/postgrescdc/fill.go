@@ -21,7 +21,9 @@ type filler struct {
 	rows []lack // of the batch in the making
 	told bool   // that values may not be read
 	most int    // so many are filled at a time: their values must fit into memory (I8)
-	seen uint32 // the last transaction that was found to be visible, and with it all that were emitted before
+	// unmoved has the new keys of rows whose move no copy has got.
+	unmoved map[string]bool
+	seen    uint32 // the last transaction that was found to be visible, and with it all that were emitted before
 }
 
 // lack is a row that lacks values.
@@ -109,6 +111,10 @@ func (f *filler) fill(ctx context.Context, s *stream) error {
 		if err != nil { // the batch waits, with what it lacks
 			f.close()
 			return fmt.Errorf("cannot read the large values that updates of %s lack: %w", sh.id, err)
+		}
+		if s.set.marksLostValues() {
+			f.markLost(s, rows)
+			continue
 		}
 		for _, l := range rows {
 			switch {
@@ -225,7 +231,7 @@ func (f *filler) fillTable(
 			}
 			name := strings.Join(key, ",")
 			found[name] = true
-			return fillRows(s.batch, missing, vals[1+len(keys):], byKey[name])
+			return fillRows(s, missing, vals[1+len(keys):], byKey[name])
 		})
 		if err != nil {
 			return nil, changed(err)
@@ -242,8 +248,12 @@ func (f *filler) fillTable(
 	}
 }
 
-func fillRows(batch *cdc.Batch, missing []*column, vals [][]byte, rows []record.Row) error {
+func fillRows(s *stream, missing []*column, vals [][]byte, rows []record.Row) error {
+	batch := s.batch
 	for i, c := range missing {
+		if vals[i] == nil && !c.col.Generated && s.set.marksLostValues() {
+			continue // NULL is no large value, so a later change has set it
+		}
 		d := c.null(batch)
 		if vals[i] != nil {
 			var err error

@@ -84,7 +84,9 @@ type catalog struct {
 	store
 	// canHold is true if the sink accepts one table's records after later records of other tables.
 	canHold bool
-	paused  map[string]bool
+	// takesPartialUpdates is the answer of a connectors.PartialUpdater.
+	takesPartialUpdates bool
+	paused              map[string]bool
 	// selected caches the results of selects.
 	selected sync.Map
 
@@ -124,6 +126,9 @@ func newCatalog(d runner.Deps, task connectors.SinkTask, s store) *catalog {
 		loadedElsewhere: map[[2]string]bool{}, checked: map[string]int64{},
 	}
 	c.canHold = canHold(task)
+	if updater, ok := task.(connectors.PartialUpdater); ok {
+		c.takesPartialUpdates = updater.TakesPartialUpdates(d.Config)
+	}
 	for name := range strings.SplitSeq(d.Config[connectors.PausedTablesKey], ",") {
 		if name = strings.TrimSpace(name); name != "" {
 			c.paused[name], c.paused[unescapePaused.Replace(name)] = true, true

@@ -124,7 +124,7 @@ func (c *catalog) ignores(m *kafka.Fetched) bool {
 	case c.joinsLate() && !t.isDescribedAt(m.Offset):
 		return true
 	case tableevent.Has(m.Headers, connectors.EventsOnlyHeader):
-		return !c.Settings.Events || c.loadHasRow(t, m)
+		return !c.takesEventsOnly(t, m)
 	case tableevent.OriginOf(m.Headers) == tableevent.OriginLog:
 		return t.Covered != nil && t.Covered.contains(m.Offset)
 	}
@@ -135,11 +135,16 @@ func (c *catalog) ignores(m *kafka.Fetched) bool {
 	return slices.ContainsFunc(t.Foreign, within) && !tableevent.Has(m.Headers, deadletter.ReplayedHeader)
 }
 
-// loadHasRow reports whether the sink gets the row of an insert with connectors.EventsOnlyHeader in its
-// load of the table. Only late sinks of events get loads.
-func (c *catalog) loadHasRow(t *table, m *kafka.Fetched) bool {
-	mark, _ := tableevent.Value(m.Headers, connectors.EventsOnlyHeader)
-	return string(mark) == connectors.EventsOnlyRead && c.Settings.Late && (t.Loaded == 0 || m.Offset < t.Loaded)
+// takesEventsOnly reports whether the sink needs a change with connectors.EventsOnlyHeader.
+func (c *catalog) takesEventsOnly(t *table, m *kafka.Fetched) bool {
+	switch mark, _ := tableevent.Value(m.Headers, connectors.EventsOnlyHeader); string(mark) {
+	case connectors.EventsOnlyRead: // only late sinks of events get loads
+		isInLoad := c.Settings.Late && (t.Loaded == 0 || m.Offset < t.Loaded)
+		return c.Settings.Events && !isInLoad
+	case connectors.EventsOnlyPartial:
+		return c.Settings.Events || c.takesPartialUpdates
+	}
+	return c.Settings.Events
 }
 
 // asFirstLoad gives the rows of a late sink's first reload the origin load.

@@ -13,7 +13,7 @@ func (f *Follower) withShape(s *State, r *record.Record, c *record.ChangeEvent) 
 	if f.Shape == tables.Mirror {
 		return c, nil
 	}
-	if err := f.checkShape(s, c); err != nil {
+	if err := f.checkShape(s, r, c); err != nil {
 		return nil, configdef.Errorf("cannot write table %s with %s: %w", c.Table.Name,
 			configdef.Ref(tables.TableShape+"="+f.Shape), err)
 	}
@@ -35,7 +35,7 @@ func (f *Follower) withShape(s *State, r *record.Record, c *record.ChangeEvent) 
 	return &out, nil
 }
 
-func (f *Follower) checkShape(s *State, c *record.ChangeEvent) error {
+func (f *Follower) checkShape(s *State, r *record.Record, c *record.ChangeEvent) error {
 	switch {
 	case s == nil:
 		return errors.New("the source has not described it: set table.events.enabled=true there")
@@ -46,6 +46,8 @@ func (f *Follower) checkShape(s *State, c *record.ChangeEvent) error {
 			configdef.Ref("skipped.operations"))
 	case !c.Table.HasKey():
 		return ErrNoKey
+	case isPartialUpdate(r): // only a sink that keeps the values gets one
+		return nil
 	}
 	for i := range min(len(c.After), len(c.Table.Columns)) {
 		if column := &c.Table.Columns[i]; c.After[i].Kind == record.KindAbsent && !column.Untyped {

@@ -174,7 +174,8 @@ func (r *recentReader) readNewest(ctx context.Context, from int64) (reached int6
 // a repair or a load.
 func changedTable(m *kafka.Fetched) string {
 	isRepair := tableevent.Has(m.Headers, connectors.ForHeader)
-	if m.Value == nil || isRepair || tableevent.OriginOf(m.Headers) != tableevent.OriginLog {
+	isForCopies := m.Value != nil && !tableevent.Has(m.Headers, connectors.EventsOnlyHeader)
+	if !isForCopies || isRepair || tableevent.OriginOf(m.Headers) != tableevent.OriginLog {
 		return ""
 	}
 	label, _ := tableevent.StreamOf(m)

@@ -202,6 +202,8 @@ func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err e
 		}
 	case tableevent.Is(m):
 		return nil, g.processEvent(ctx, m, inputs)
+	case len(inputs) > 0 && tableevent.Has(m.Headers, connectors.EventsOnlyHeader):
+		stream = stream && !slices.Contains(inputs, g.replaced)
 	case len(inputs) > 0:
 		own := tableevent.Unwrap(*m)
 		if err = g.adoptOrigin(ctx, m); err == nil {
