@@ -37,8 +37,9 @@ type SurveyedTable struct {
 	PartialOldRows bool
 	// OldRowsFix then says how to get whole old rows, as Finding.Fix does. Its commands have quoted names.
 	OldRowsFix string
-	// Unlogged names the changes that the table is known to get, and that the log lacks. It completes the
-	// sentence "table t …". UnloggedFix then says how to get them into the log, as Finding.Fix does.
+	// Unlogged names the changes that the table is known to get, and that the log lacks. It
+	// completes the sentence "table t …". UnloggedFix then says how to get them into the log, as
+	// Finding.Fix does.
 	Unlogged, UnloggedFix string
 	// Unsampled is true if the columns are only the declared ones, because no record could be read.
 	Unsampled bool

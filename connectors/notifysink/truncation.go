@@ -6,8 +6,8 @@ import (
 	"github.com/millrace/millrace/connectors/transform/mapping"
 )
 
-// A pipeline's templates are written for rows, which a truncation lacks. So it gets a message of its
-// own, with these texts.
+// A pipeline's templates are written for rows, which a truncation lacks. So it gets a message of
+// its own, with these texts.
 const (
 	truncationTitle = "{{table}}: truncate"
 	truncationText  = "Table {{database}}.{{table}} was truncated: all its rows are gone."

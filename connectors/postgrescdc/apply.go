@@ -20,6 +20,10 @@ func (s *stream) restoreTables(stored *knownTables, v *survey, p *position) erro
 	if err := s.joined(p); err != nil {
 		return err
 	}
+	if stored != nil {
+		s.restoreNewTables(v, p)
+	}
+	s.lastNames = v.info.names
 	expected := s.snap.Expected()
 	for _, t := range v.tables {
 		id := t.id()
@@ -59,6 +63,9 @@ func (s *stream) join(id tableID) {
 // adopt waits until the stream has reached a survey, and applies its changes. A snapshot must not start earlier: it
 // leaves out rows that the stream delivers meanwhile, and these would still have their old values.
 func (s *stream) adopt(ctx context.Context, v *survey) error {
+	if err := s.subscribe(ctx, v); err != nil {
+		return err
+	}
 	var changes []tableChange
 	var news bool
 	if err := s.snap.Do(ctx, func() {
@@ -143,6 +150,7 @@ func (s *stream) applySurvey(ctx context.Context, v *survey) error {
 			s.snap.Altered(c.id)
 			s.followSchema(&c.now.tableState, v)
 		}
+		s.noteMissed(&c, v)
 		s.applyChange(&c, slices.Contains(expected, c.id))
 	}
 	for _, id := range s.snap.Expected() {

@@ -148,12 +148,15 @@ func (k *knownTables) logged(t *surveyed) bool {
 	return !seen.Renamed && !seen.Reshaped && seen.Name == t.id().String()
 }
 
+// causeRepublished is stored in offsets.
+const causeRepublished = "left the publication and joined it again, or got another row filter or column list"
+
 // compareRows finds changes that add or remove rows without events.
 func (k *knownTables) compareRows(c *tableChange, v *survey) {
 	old, now := c.old, c.now
 	stays := func(via string) bool { return slices.Contains(now.Via, via) }
 	if len(old.Via) > 0 && !slices.ContainsFunc(old.Via, stays) {
-		c.lacks(true, "left the publication and joined it again, or got another row filter or column list")
+		c.lacks(true, "%s", causeRepublished)
 		c.unlocked = true
 	}
 	if old.Publication != now.Publication && old.Options == now.Options {

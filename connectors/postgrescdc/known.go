@@ -119,6 +119,10 @@ type knownHead struct {
 	Routed map[uint32]*sighting `json:"routed,omitempty"`
 	// Truncated has the position of the last truncation of a table in the log, until a survey has seen its effect.
 	Truncated map[uint32]lsn `json:"truncated,omitempty"`
+	// Inserts is the publication of inserts. Watched has the tables whose changes targets of events
+	// can miss.
+	Inserts subscription        `json:"inserts,omitzero"`
+	Watched map[uint32]*watched `json:"watched,omitempty"`
 	// Buckets has a bit for each bucket that is stored.
 	Buckets uint32 `json:"buckets"`
 }

@@ -55,6 +55,7 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 		return nil, err
 	}
 	tables, bytes, polled := map[tableID]snapshot.Listed{}, map[tableID]int64{}, map[tableID]bool{}
+	unlogged := map[tableID][2]string{}
 	for _, f := range v.info.tables {
 		t := v.tables[f.oid]
 		if t == nil {
@@ -69,6 +70,8 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 		}
 		if tables[f.id], bytes[f.id] = (snapshot.Listed{Rows: size.rows}), size.bytes; t.polled {
 			notes, polled[f.id] = append(notes, f.pollNote()), true
+			cause, fix := s.unloggedChanges(v, &f)
+			unlogged[f.id] = [2]string{cause, fix}
 		}
 	}
 	out, err := snapshot.Survey(ctx, &snapshotConn{conn: c, s: st, defines: true}, &s.Options, tables)
@@ -76,7 +79,9 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 		return nil, err
 	}
 	for i, t := range out.Tables {
-		out.Tables[i].Bytes = bytes[tableID{t.Table.Database, t.Table.Name}]
+		id := tableID{t.Table.Database, t.Table.Name}
+		out.Tables[i].Bytes = bytes[id]
+		out.Tables[i].Unlogged, out.Tables[i].UnloggedFix = unlogged[id][0], unlogged[id][1]
 	}
 	out.Findings, out.Notes = append(s.findings(v), out.Findings...), append(notes, out.Notes...)
 	out.ContextColumns, err = c.contextColumns(ctx, v.info)
@@ -104,9 +109,29 @@ func (c *conn) tableSizes(ctx context.Context) (map[uint32]tableSize, error) {
 	return sizes, err
 }
 
-func (f *found) pollNote() connectors.Finding {
-	cause := "has no replica identity"
-	fix := "add a primary key, or run ALTER TABLE " + f.id.quoted() + " REPLICA IDENTITY FULL"
+// unloggedChanges returns SurveyedTable.Unlogged and UnloggedFix of a polled table.
+func (s *settings) unloggedChanges(v *survey, f *found) (cause, fix string) {
+	cause, fix = f.whyPolled()
+	switch {
+	case !s.feedsEvents(f.id):
+		return "", ""
+	case !f.unlogged && !f.owned && s.publishesInserts(v.info.pub):
+		return cause + ", and the user may not publish its inserts", s.joinOwners()
+	case !s.canPublishInserts(v.info, f):
+		return cause + ", so the log has none of its changes", fix
+	case v.changes[f.oid] > 0:
+		return cause + ", and gets updates or deletes, which the log lacks", fix
+	}
+	return "", ""
+}
+
+// whyPolled returns the reason why a table is not published, and the remedy.
+func (f *found) whyPolled() (cause, fix string) {
+	cause = "has no replica identity"
+	fix = "add a primary key, or run ALTER TABLE " + f.id.quoted() + " REPLICA IDENTITY FULL"
+	for _, partition := range f.untold {
+		fix += "; ALTER TABLE " + partition + " REPLICA IDENTITY FULL"
+	}
 	if f.unlogged {
 		cause, fix = "is unlogged", "run ALTER TABLE "+f.id.quoted()+" SET LOGGED"
 	} else if f.ambiguous || f.key && f.identity == "d" && !f.told {
@@ -114,6 +139,11 @@ func (f *found) pollNote() connectors.Finding {
 	} else if f.unfillable || f.told && len(f.untold) == 0 {
 		cause, fix = "has generated columns that the log lacks", "use a primary key without them as replica identity"
 	}
+	return cause, fix
+}
+
+func (f *found) pollNote() connectors.Finding {
+	cause, fix := f.whyPolled()
 	return connectors.Finding{
 		Code:  connectors.CodeTableReloaded,
 		Table: f.id.String(), Fix: "to stream its changes, " + fix,
@@ -124,7 +154,8 @@ func (f *found) pollNote() connectors.Finding {
 // cleanAttempts bounds the wait for a deleted connector's task, which may still use the slot.
 const cleanAttempts = 20
 
-// Clean implements connectors.Cleaner. It drops the slot, and the publication if only this connector uses it.
+// Clean implements connectors.Cleaner. It drops the slot, and the publications if only this
+// connector uses them.
 func (*source) Clean(ctx context.Context, config map[string]string) error {
 	c, err := dialConfig(ctx, config)
 	if err != nil {
@@ -144,6 +175,9 @@ func (*source) Clean(ctx context.Context, config map[string]string) error {
 		}
 	}
 	if err != nil || s.shared || s.autocreate == "disabled" {
+		return err
+	}
+	if err := c.dropInserts(ctx); err != nil {
 		return err
 	}
 	foreign, err := c.query(ctx, "SELECT 1 FROM pg_publication WHERE NOT pg_has_role(pubowner, 'USAGE') AND pubname="+

@@ -116,7 +116,13 @@ func (c *snapshotConn) limitAfterCrash(ctx context.Context, r *reader) error {
 // beginPolled begins the transaction that reads a polled table, and notes the content that it sees.
 func (c *snapshotConn) beginPolled(ctx context.Context, r *reader) error {
 	c.s.polls.contents.Delete(r.oid)
-	if err := c.exec(ctx, beginFrozen); err != nil {
+	var err error
+	if r.shape.feedsEvents && c.set.Overrides[r.id.String()] == "" {
+		err = c.beginAudit(ctx, r)
+	} else {
+		err = c.exec(ctx, beginFrozen)
+	}
+	if err != nil {
 		return err
 	}
 	if err := c.checkFrozen(ctx, r); err != nil {
@@ -147,7 +153,7 @@ func (s *stream) poll(ctx context.Context, c *conn, t *surveyed) error {
 		}
 		s.polls.contents.CompareAndDelete(t.OID, read)
 	}
-	return s.snap.Do(ctx, func() { s.snap.Repeat(t.id(), "has changed, and cannot be published") })
+	return s.snap.Do(ctx, func() { s.snap.Repeat(t.id(), causePolled) })
 }
 
 // publishEach is publishing for a connector that polls. Each table has its own transaction: a statement that locks

@@ -35,6 +35,10 @@ type reader struct {
 	oid        uint32
 	definition string
 	polled     bool
+	// isNew means that the rows are the inserts of a new table. audit is nil unless the table is
+	// watched.
+	isNew bool
+	audit *audit
 	// heaps is nil unless spans are ranges of storage; see storage.go.
 	heaps heaps
 }
@@ -140,6 +144,14 @@ func (c *snapshotConn) Table(ctx context.Context, id tableID, partial bool) (*sn
 		return nil, err
 	}
 	out := c.newReader(sh, cat, pub.filter, polled)
+	isNew, err := c.readsAsInserts(ctx, cat.oid)
+	if err != nil {
+		return nil, err
+	}
+	if isNew { // it is read like a published table without a key
+		out.Key, out.Polled, out.AsChanges = 0, false, true
+		out.Of.key, out.Of.polled, out.Of.isNew = nil, false, true
+	}
 	if out.Storage, out.Definition = cat.storage, t.definition; c.defines {
 		cdc.Restrict(out.Definition, sh.table)
 	}
@@ -371,7 +383,14 @@ func (r *reader) row(vals [][]byte, b *cdc.Batch, src *record.Source) error {
 		b.Size += len(d.B)
 	}
 	b.Size += len(vals)*cdc.DatumBytes + cdc.EventBytes
-	b.Add(r.shape.topic, r.shape.table, record.OpRead, nil, row, src)
+	if r.isNew {
+		r.addInsert(row, b, src)
+	} else {
+		b.Add(r.shape.topic, r.shape.table, record.OpRead, nil, row, src)
+	}
+	if r.audit != nil {
+		r.audit.found.add(contentOf(r.shape, row))
+	}
 	return nil
 }
 

@@ -125,6 +125,11 @@ func (t *source) help(ctx context.Context, tc connectors.SourceContext, s *setti
 
 // Freeze implements snapshot.Conn: a slot that ends with its connection has a snapshot of the database at its place.
 func (c *snapshotConn) Freeze(ctx context.Context, r *reader) (lsn, error) {
+	if r.isNew {
+		if err := c.beginFirstRead(ctx, r); err != nil {
+			return 0, err
+		}
+	}
 	repl, err := c.s.set.dialReplication(ctx)
 	if err != nil {
 		return 0, err
@@ -133,7 +138,8 @@ func (c *snapshotConn) Freeze(ctx context.Context, r *reader) (lsn, error) {
 	check, shown := checkWaiting+" "+r.id.String(), make(chan struct{})
 	timer := time.AfterFunc(waitShownAfter, func() {
 		defer close(shown)
-		c.s.findings(check, waitFinding(r.id.String(), "The snapshot of table "+r.id.String()+", which has no key,"))
+		subject := "The snapshot of table " + r.id.String() + ", which is new or has no key,"
+		c.s.findings(check, waitFinding(r.id.String(), subject))
 	})
 	defer func() {
 		if !timer.Stop() {
@@ -161,7 +167,9 @@ func (c *snapshotConn) Rows(ctx context.Context, r *reader, sp snapshot.Span, at
 	case r.polled:
 		err = c.beginPolled(ctx, r)
 	case c.frozen: // only now: the stream may have taken long to reach the snapshot
-		err = c.checkFrozen(ctx, r)
+		if err = c.checkFrozen(ctx, r); err == nil && r.isNew {
+			err = c.noteFirstRead(ctx, r)
+		}
 	default:
 		if from, err = c.chunkConn(ctx); err == nil {
 			err = from.lock(ctx, r, beginChunk+";")

@@ -73,7 +73,7 @@ func (s *stream) receive(ctx context.Context, from lsn) (r *receiver, wait func(
 		}
 	}
 	sql := fmt.Sprintf("START_REPLICATION SLOT %s LOGICAL %s (proto_version '1', publication_names %s%s)",
-		quoteName(slot), from, quoteText(quoteName(s.set.publication)), s.set.messagesOption(c))
+		quoteName(slot), from, quoteText(s.publicationNames()), s.set.messagesOption(c))
 	if err := startCopy(ctx, c, sql); err != nil {
 		c.close()
 		return nil, nil, s.set.explain("start replication from slot "+s.set.slot, err)

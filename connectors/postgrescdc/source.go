@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -188,6 +189,10 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 			}
 		}
 	}
+	inserts, err := s.prepareInserts(ctx, c, info)
+	if err != nil {
+		return fmt.Errorf("publication %s: %w", s.insertPublication(), err)
+	}
 	now, err := s.identify(ctx)
 	if err != nil {
 		return err
@@ -200,7 +205,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		set: s, log: tc.Logger, report: tc.Report, changed: tc.SchemaChanged, out: cdc.NewOutbox(),
 		batch: cdc.NewBatch(), epochs: map[tableID]uint64{},
 		server: now, ends: cdc.Ends{Whole: tc.Whole}, published: map[tableID]bool{}, findings: tc.SetFindings,
-		wake: make(chan struct{}, 1), doubt: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1), doubt: make(chan struct{}, 1), audits: map[tableID]*audit{},
 	}
 	st.probes.open(s)
 	t.stream, t.watcher = st, &tableWatcher{stream: st, surveys: make(chan *survey, 1)}
@@ -224,13 +229,18 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if err := t.watcher.announceTables(ctx, tc); err != nil {
 		return err
 	}
-	return t.start(ctx, tc, c, p, before, joins)
+	// Only a slot that is younger than the publication of inserts can read it from its position on.
+	subscribes := subscription{OID: inserts}
+	if info.slot != nil {
+		subscribes.From = math.MaxUint64
+	}
+	return t.start(ctx, tc, c, p, before, joins, subscribes)
 }
 
 // start plans the snapshots and starts the goroutines. before is the stored position, and p is the same one unless the
 // task begins with a new snapshot. joins means that tables wait to be published.
 func (t *source) start(
-	ctx context.Context, tc connectors.SourceContext, c *conn, p, before *position, joins bool,
+	ctx context.Context, tc connectors.SourceContext, c *conn, p, before *position, joins bool, inserts subscription,
 ) error {
 	st, s := t.stream, t.stream.set
 	v, err := s.survey(ctx, c, nil)
@@ -262,6 +272,11 @@ func (t *source) start(
 	if err := st.restoreTables(known, v, p); err != nil {
 		return err
 	}
+	if inserts.From == 0 {
+		st.known.Inserts = inserts
+	} else if inserts.OID != st.known.Inserts.OID {
+		st.known.Inserts = subscription{} // the first survey subscribes
+	}
 	if hasLostLog := before != nil && p != before; hasLostLog && s.TableEvents && cdc.InPipeline(tc) {
 		st.noteVanished(v, before.system != p.system)
 	}
@@ -280,7 +295,7 @@ func (t *source) start(
 			}
 			return st.snap.Run(ctx)
 		}
-	case news:
+	case news, inserts.OID != 0:
 		signal(st.wake)
 	}
 	run := []func(context.Context) error{

@@ -191,6 +191,8 @@ func captureKeys() []configdef.Key {
 		cdc.ConfirmRowsKey,
 		cdc.ConfirmTablesKey,
 		cdc.CompleteKey,
+		eventTablesKey,
+		joinedTablesKey,
 		cdc.ShardKey,
 		cdc.ContextTableKey,
 		contextPrefixKey,
@@ -280,6 +282,8 @@ type settings struct {
 	debezium                 bool    // the class is: its events have a mark where a value is not there
 	signals                  tableID // none: empty
 	contextPrefix            string
+	// eventTables and joinedTables are the values of eventTablesKey and joinedTablesKey.
+	eventTables, joinedTables []*regexp.Regexp
 	// standby has the same settings with the standby's address, or is nil.
 	standby *settings
 	// owner marks the sessions of a task.
@@ -323,6 +327,8 @@ func parseSettings(connector string, config map[string]string) (*settings, []con
 			s.listed = key
 		}
 	}
+	s.eventTables, _ = cdc.CompileList(v.List(eventTablesKey.Name)) // the spec has checked both
+	s.joinedTables, _ = cdc.CompileList(v.List(joinedTablesKey.Name))
 	s.parseStandby(v)
 	return s, nil
 }

@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -65,6 +66,14 @@ type stream struct {
 	probes    probes
 	polls     polls
 	preloaded preloaded
+	// subscribed is the OID of the publication of inserts if the connection reads it, or 0.
+	subscribed uint32
+	// audits has the latest read of each watched table, until its end.
+	audits map[tableID]*audit
+	// newTables has the OIDs for which known.isNew is true. Any goroutine may read it.
+	newTables sync.Map
+	// lastNames are those of the last survey, or nil.
+	lastNames map[uint32]tableID
 	// oids are the numbers of the tables that the initial snapshot reads. Immutable.
 	oids map[tableID]uint32
 	// durable is what the server need not keep any longer: the end of the last transaction whose offset is durable (I2).
@@ -171,6 +180,12 @@ func (s *stream) run(ctx context.Context) (err error) {
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
+		}
+		if errors.Is(err, errSubscribe) {
+			p := s.position()
+			s.restore(&p)
+			attempt = -1
+			continue
 		}
 		if s.at != before || s.change != beforeChange {
 			attempt = 0
@@ -317,6 +332,7 @@ func (s *stream) Flush(ctx context.Context, evenEmpty bool) error {
 
 // send hands a batch of records on, with the position after them.
 func (s *stream) send(ctx context.Context, b *cdc.Batch, p *position, own bool) error {
+	s.judgeReloads(b)
 	described, err := s.snap.Finish(ctx, b)
 	if err != nil {
 		return err
@@ -373,6 +389,9 @@ func (s *stream) message(ctx context.Context, msg []byte) error {
 		if s.inTxn {
 			return nil
 		}
+		if err := s.checkSubscription(end); err != nil {
+			return err
+		}
 		s.probes.position.Store(uint64(end))
 		s.probes.keepAlives.Add(1)
 		if err := s.snap.HoldFor(ctx, end); err != nil {
@@ -427,13 +446,13 @@ func (s *stream) logical(ctx context.Context, start lsn, kind byte, body []byte)
 				return err
 			}
 		}
-		return s.onChange(ctx, start, kind, func() error { return s.rowChange(ctx, kind) }, len(body))
+		return s.onChange(ctx, start, kind, func() error { return s.routeChange(ctx, kind) }, len(body))
 	case 'T':
 		m, err := parseTruncate(body)
 		if err != nil {
 			return err
 		}
-		return s.onChange(ctx, start, kind, func() error { return s.truncate(m) }, len(body))
+		return s.onChange(ctx, start, kind, func() error { return s.routeTruncation(m) }, len(body))
 	case 'M':
 		return s.contextMessage(ctx, start, body)
 	case 'O', 'Y', 'A': // an origin, a type, and PostgreSQL 18's notice of an aborted transaction
@@ -445,6 +464,9 @@ func (s *stream) logical(ctx context.Context, start lsn, kind byte, body []byte)
 func (s *stream) begin(ctx context.Context, m beginMsg) error {
 	if s.inTxn {
 		return errors.New("a transaction starts inside another transaction")
+	}
+	if err := s.checkSubscription(m.final); err != nil {
+		return err
 	}
 	if err := s.snap.HoldFor(ctx, m.final); err != nil {
 		return err

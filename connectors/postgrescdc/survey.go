@@ -32,6 +32,10 @@ type survey struct {
 	expected []tableID
 	// described is snapshot.Version from before the reading.
 	described uint64
+	// inserts is the OID of the publication of inserts, or 0.
+	inserts uint32
+	// changes has the result of changeCounts for the tables that reach a target of events.
+	changes map[uint32]int64
 }
 
 // surveyed is a table of a survey.
@@ -101,6 +105,11 @@ func (s *settings) survey(ctx context.Context, c *conn, known map[uint32]bool) (
 			return nil, err
 		}
 		if err := v.readPartitions(ctx, c, list, known); err != nil {
+			return nil, err
+		}
+	}
+	if len(s.eventTables) > 0 {
+		if v.changes, err = c.changeCounts(ctx, slices.Collect(maps.Keys(v.tables))...); err != nil {
 			return nil, err
 		}
 	}

@@ -34,6 +34,9 @@ type shape struct {
 	xid    uint32
 	// computed is the number of generated columns at the end of columns. The log lacks them, so fill reads them.
 	computed int
+	// feedsEvents is that of settings. layout is then the result of layoutOf.
+	feedsEvents bool
+	layout      uint32
 }
 
 // column is a column as it is in the log.
@@ -381,6 +384,10 @@ func (s *schema) build(sh *shape, cat *catalogTable, columns []record.Column, m 
 		if c.rule != nil && (slices.Contains(table.Key, c.out) || slices.Contains(table.RecordKey(), c.out)) {
 			return fmt.Errorf("%s matches column %s of table %s, which is part of its key: key columns cannot be changed", c.rule.Key, c.col.Name, sh.id)
 		}
+	}
+	sh.feedsEvents = s.set.feedsEvents(sh.id)
+	if sh.feedsEvents {
+		sh.layout = layoutOf(sh)
 	}
 	return nil
 }

@@ -217,7 +217,6 @@ func (s *tableWatcher) takeSurvey(ctx context.Context, c *conn) (*survey, error)
 		return nil, err
 	}
 	v.number, v.took, v.described = number, time.Since(began), described
-	s.polls.update(v)
 	// The stream takes no calls while nobody takes its batches, so the findings come first.
 	found := s.set.findings(v)
 	if !slices.Equal(found, s.reported) { // the cause may come and go between two probes
@@ -225,7 +224,20 @@ func (s *tableWatcher) takeSurvey(ctx context.Context, c *conn) (*survey, error)
 		signal(s.doubt)
 	}
 	s.findings(checkCapture, found...)
-	return v, s.snap.Do(ctx, func() { v.expected = s.snap.Expected() })
+	if err := s.snap.Do(ctx, func() {
+		v.expected = s.snap.Expected()
+		s.noteNewTables(v, s.set.filter.table)
+	}); err != nil {
+		return nil, err
+	}
+	// The log must have the inserts of a table before a poll has it read.
+	if v.complete() {
+		if v.inserts, err = s.set.publishInserts(ctx, c, v.info); err != nil {
+			return nil, fmt.Errorf("publication %s: %w", s.set.insertPublication(), err)
+		}
+	}
+	s.polls.update(v)
+	return v, nil
 }
 
 // expect notes in the offset which tables are about to join, and waits until that is durable. Once the publication has

@@ -17,7 +17,7 @@ const (
 	StreamDestination = "stream.destination"
 	StreamEvents      = "stream.events"
 	StreamTruncations = "stream.truncations"
-	StreamUnhandled = "stream.truncations.unhandled"
+	StreamUnhandled   = "stream.truncations.unhandled"
 	StreamWholeTables = "stream.whole.tables"
 	StreamMasks       = "stream.masks"
 	StreamContracts   = "stream.contracts"
@@ -113,8 +113,8 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 			},
 			{
 				Name: StreamUnhandled, Type: configdef.Boolean, Default: "false",
-				Doc: "Pipelines set this key for a function that has not asked for truncations. The sink reports each " +
-					"as a missed change, and does not call the function.",
+				Doc: "Pipelines set this key for a function that has not asked for truncations. The sink reports " +
+					"each as a missed change, and does not call the function.",
 			},
 		}
 	}

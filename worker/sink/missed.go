@@ -10,8 +10,8 @@ import (
 )
 
 // noteMissed applies a table event in a sink of events. It stores a finding if the event stands for
-// changes that the receiver has not got. Only the table's drop withdraws it, because no reload brings
-// these changes back.
+// changes that the receiver has not got. Only the table's drop withdraws it, because no reload
+// brings these changes back.
 func (l *loop) noteMissed(ctx context.Context, tp kafka.TopicPartition, m *kafka.Fetched, e *tableEvent) error {
 	event := l.tables.ownEvent(*e.event)
 	found := &connectors.Finding{
@@ -21,6 +21,10 @@ func (l *loop) noteMissed(ctx context.Context, tp kafka.TopicPartition, m *kafka
 	}
 	if l.transactions != nil {
 		found.Message += ", so the function may have got incomplete transactions"
+		if event.New && event.Kind == connectors.TableReloadBegun {
+			l.Progress.Notice("The transactions from before the first read of table " + event.Name +
+				" have lacked its changes")
+		}
 	}
 	switch {
 	case event.Empties() && !e.hasMessage:

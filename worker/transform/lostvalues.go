@@ -11,8 +11,8 @@ import (
 )
 
 // A source can fail to look up a value that its log lacks, because the row is gone by then. A step
-// that expects the column would stop its table. So it gets NULL there, and its result loses all that
-// it may have computed from this NULL.
+// that expects the column would stop its table. So it gets NULL there, and its result loses all
+// that it may have computed from this NULL.
 
 // lostColumns returns the columns that a change lacks after a failed look-up.
 func lostColumns(m *kafka.Fetched, c *change.Change) (names []string) {

@@ -10,19 +10,20 @@ import (
 	"github.com/millrace/millrace/worker/pipe"
 )
 
-// A stream has a truncation as a table event. Its sample row has passed all steps, and so has the name
-// and format in which the target knows the table. The selection makes the target's message of it.
+// A stream has a truncation as a table event. Its sample row has passed all steps, and so has the
+// name and format in which the target knows the table. The selection makes the target's message of
+// it.
 
-// wantsTruncation reports whether a message is the sample of a truncation that the target may get. If
-// a step chooses the topics, the sample does not tell where the rows are.
+// wantsTruncation reports whether a message is the sample of a truncation that the target may get.
+// If a step chooses the topics, the sample does not tell where the rows are.
 func (s *selection) wantsTruncation(m *kafka.Fetched) bool {
 	mark, _ := tableevent.Value(m.Headers, tableevent.SampleMark)
 	return string(mark) == tableevent.SampleOfTruncation && s.sendsTruncations &&
 		slices.Contains(s.origins, tableevent.OriginLog) && !tableevent.Has(m.Headers, tableevent.OwnTopicHeader)
 }
 
-// selectTruncation returns the message of a truncation. It keeps the sample if the condition selects no
-// delete of the table, or if the messages have a format without truncations.
+// selectTruncation returns the message of a truncation. It keeps the sample if the condition
+// selects no delete of the table, or if the messages have a format without truncations.
 func (s *selection) selectTruncation(ctx context.Context, sample *kafka.Fetched) (pipe.Outcome, error) {
 	keep := pipe.Outcome{Action: pipe.Keep}
 	decoded, err := s.codec.Decode(sample)

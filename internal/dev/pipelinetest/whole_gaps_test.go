@@ -46,9 +46,11 @@ func TestTransactionsWithUnpublishedTables(t *testing.T) {
 	r.start()
 	r.wait(r.name)
 	r.write(orderWithRowIn("order_lines", 3))
-	r.expect("1:1", "2:1", "3:2")
-	r.awaitStatus(r.name, "table public.order_lines was not captured", "may have got incomplete transactions",
-		"log lacks the changes of public.order_log")
+	r.expect("1:1", "2:1", "None:1", "3:2") // the first row of a new table comes on its own
+	r.awaitStatus(r.name, "first read of table public.order_lines have lacked its changes",
+		"log lacks updates and deletes of public.order_log")
+	r.write(orderWithRowIn("order_log", 5))
+	r.expect("5:2")
 
 	r.write("CREATE TABLE order_tags (id int PRIMARY KEY, n int)")
 	r.wait(r.name) // the guide's advice for a migration

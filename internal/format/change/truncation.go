@@ -13,8 +13,8 @@ import (
 // Truncate is the operation of the change that stands for the truncation of a table. It has no row.
 const Truncate = "truncate"
 
-// Truncation returns the value that empties the table of a row, in the format of the row's message m.
-// It returns nil for a format that has only rows. subject is the topic that names the schemas.
+// Truncation returns the value that empties the table of a row, in the format of the row's message
+// m. It returns nil for a format that has only rows. subject is the topic that names the schemas.
 func (c *Codec) Truncation(m *kafka.Fetched, row *Change, subject string) ([]byte, error) {
 	switch row.format {
 	case canal:

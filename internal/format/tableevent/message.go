@@ -24,7 +24,8 @@ const (
 // IsTruncation reports whether headers belong to the message of a truncation.
 func IsTruncation(headers []kafka.Header) bool { return Has(headers, TruncationHeader) }
 
-// TruncationHeaders returns the headers of the message for an event that empties the table with a topic.
+// TruncationHeaders returns the headers of the message for an event that empties the table with a
+// topic.
 func (e *Event) TruncationHeaders(topic string) []kafka.Header {
 	headers := []kafka.Header{{Key: TruncationHeader, Value: []byte(topic)}}
 	if e.Transaction != "" {

@@ -37,6 +37,7 @@ func (d *Blueprint) SourceConfig(s definition.Source, topicPrefix string) defini
 	addRecordKeys(c, s, request)
 	addContextKeys(&d.Definition, c, s)
 	addConfirmKeys(&d.Definition, c, s)
+	addEventKeys(&d.Definition, c, s)
 	c[config.ConnectorClass], c[connectors.TableEventsKey] = s.Endpoint.Class, "true"
 	if needsDesigns(&d.Definition, s) {
 		c[DesignsKey] = "true"

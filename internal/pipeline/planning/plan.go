@@ -151,6 +151,7 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 		p.out.Calls = forecast{p}.calls()
 		p.noteLaterCalls()
 		s.notePolledTables(p)
+		p.checkUnloggedChanges()
 		continuityCheck{p}.checkEventGaps()
 		s.checkUndelivered(ctx, p)
 		p.checkUnmaskable()

@@ -238,8 +238,9 @@ func (o Observation) transactionNotes() (notes []string) {
 		}
 		polled = slices.DeleteFunc(polled, func(table string) bool { return !o.Delivers(m.Part, table) })
 		if len(polled) > 0 {
-			notes = append(notes, fmt.Sprintf("%s: The source's log lacks the changes of %s, so no transaction has "+
-				"them. Make each a logged table with a primary key that is not deferrable, or narrow the target's tables.",
+			notes = append(notes, fmt.Sprintf("%s: The source's log lacks updates and deletes of %s, so no "+
+				"transaction has them. Make each a logged table with a primary key that is not deferrable, "+
+				"or narrow the target's tables.",
 				m.Part, definition.Enumerate(polled)))
 		}
 		for _, task := range o.Reports[m.Name].Tasks {

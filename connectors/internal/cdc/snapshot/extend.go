@@ -78,7 +78,7 @@ func (n *rowExtender[K, P]) extendRow(b *cdc.Batch, r *record.Record, key *recor
 	change, _ := r.Value.(*record.ChangeEvent) // nil for a tombstone
 	added := shardOf(x, b, r)
 	if x.Numbered(t) {
-		number, known := n.numberOf(t, change)
+		number, known := n.numberOf(t, change, cdc.IsEventsOnly(r))
 		if !known {
 			n.requests.Repeat(a.ID(t.Database, t.Name), "has no key, and has updated or deleted rows")
 			if change == nil || !n.omissions.MarksOmissions() {
@@ -106,9 +106,12 @@ func (n *rowExtender[K, P]) extendRow(b *cdc.Batch, r *record.Record, key *recor
 }
 
 // numberOf returns the number of a change's row. change is nil for the tombstone after a delete.
-func (n *rowExtender[K, P]) numberOf(t *record.Table, change *record.ChangeEvent) (number int64, known bool) {
+// The state must not have the number of a row that no copy gets.
+func (n *rowExtender[K, P]) numberOf(
+	t *record.Table, change *record.ChangeEvent, isEventsOnly bool,
+) (number int64, known bool) {
 	a := n.announcer
-	keeps := a.rows != nil && a.Options.KeepsNumbers
+	keeps := a.rows != nil && a.Options.KeepsNumbers && !isEventsOnly
 	switch {
 	case change == nil:
 		return n.deleted, n.deleted != 0

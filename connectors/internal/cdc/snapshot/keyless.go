@@ -30,7 +30,7 @@ type keylessReader[K Name, P Place[P], T any] struct {
 // the table again (at least once).
 func (n *keylessReader[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *reading[K, T]) (err error) {
 	// A ticket before the query keeps a read that has given up from starting again at once.
-	ticket, err := n.pace.Reserve(ctx, connectors.LoadRequest{Bytes: ChunkBytes})
+	ticket, err := n.paceOf(r).Reserve(ctx, connectors.LoadRequest{Bytes: ChunkBytes})
 	if err != nil {
 		return err
 	}
@@ -82,13 +82,21 @@ func (n *keylessReader[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r
 	return emit(true)
 }
 
+func (n *keylessReader[K, P, T]) paceOf(r *reading[K, T]) cdc.Pace {
+	if r.AsChanges {
+		return cdc.Pace{}
+	}
+	return n.pace
+}
+
 // renew ends a ticket, and returns the one for the next batch, or the ended one with an error. The
 // query stays open meanwhile, so the read gives up if a sink is down.
 func (n *keylessReader[K, P, T]) renew(
 	ctx context.Context, r *reading[K, T], old connectors.LoadTicket,
 ) (connectors.LoadTicket, error) {
 	old.Release()
-	next, err := n.pace.Reserve(ctx, connectors.LoadRequest{Bytes: ChunkBytes, HoldsLog: !r.Polled, Patience: StallMax})
+	request := connectors.LoadRequest{Bytes: ChunkBytes, HoldsLog: !r.Polled, Patience: StallMax}
+	next, err := n.paceOf(r).Reserve(ctx, request)
 	if errors.Is(err, connectors.ErrLoadStalled) {
 		return old, ErrOutdated
 	}

@@ -62,6 +62,9 @@ type Table[T any] struct {
 	Identified bool
 	// Polled means that the log has no changes of the table. Key is 0, and one call of Rows reads it without Freeze.
 	Polled bool
+	// AsChanges means that Key is 0, and that the rows are sent as changes. Like those, they never
+	// wait for a sink: a read that gives up would send them twice.
+	AsChanges bool
 	// Description is complete only with table events.
 	Description
 	// storage is set for a pass in storage order; see storageorder.go.

@@ -179,16 +179,20 @@ func (n *readRequests[K, P]) Emptied(id K, d Description, transaction string) bo
 		n.rereadFor(id, n.loads.sinksOf(id), "")
 		n.at.Events.terms.set(id.String(), terms)
 	}
+	n.announceTruncation(id, &d, transaction)
+	return true
+}
+
+func (n *readRequests[K, P]) announceTruncation(id K, d *Description, transaction string) {
 	reload := rand.Text()
 	n.stale.clearStale(id.String())
-	b := a.Batch()
+	b := n.announcer.Batch()
 	for _, e := range []connectors.TableEvent{
 		{Kind: connectors.TableReloadBegun, Transaction: transaction}, {Kind: connectors.TableReloadEnded},
 	} {
-		e.Reload, e.Cause = reload, "was truncated"
-		b.Records = append(b.Records, n.reloads.event(&d, e))
+		e.Reload, e.Cause = reload, connectors.CauseTruncated
+		b.Records = append(b.Records, n.reloads.event(d, e))
 	}
-	return true
 }
 
 // Limit implements Snapshot.Limit.
