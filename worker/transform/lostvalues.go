@@ -5,14 +5,15 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
 // A source can fail to look up a value that its log lacks, because the row is gone by then. A step
-// that expects the column would stop its table. So it gets NULL there, and its result loses all
-// that it may have computed from this NULL.
+// that expects the column would stop its table. So it gets a stand-in there, and its result loses
+// all that it may have computed from that.
 
 // lostColumns returns the columns that a change lacks after a failed look-up.
 func lostColumns(m *kafka.Fetched, c *change.Change) (names []string) {
@@ -28,7 +29,8 @@ func lostColumns(m *kafka.Fetched, c *change.Change) (names []string) {
 	return names
 }
 
-// withLostValues returns a change's row with NULL in its lost columns, if the step may read one.
+// withLostValues returns a change's row with stand-ins for its lost columns, if the step may
+// read one.
 func (r *changeRunner) withLostValues(m *kafka.Fetched, c *change.Change) change.Row {
 	lost := lostColumns(m, c)
 	if r.destination || r.mayRead != nil && !slices.ContainsFunc(lost, r.mayRead) {
@@ -36,9 +38,24 @@ func (r *changeRunner) withLostValues(m *kafka.Fetched, c *change.Change) change
 	}
 	row := slices.Clip(c.Row)
 	for _, name := range lost {
-		row = append(row, &change.Field{Name: name})
+		row = append(row, standIn(columnNamed(c.Table, name)))
 	}
 	return row
+}
+
+// standIn returns an empty value, because NULL would fail a step that has never seen one.
+func standIn(c *record.Column) *change.Field {
+	f := &change.Field{Name: c.Name}
+	switch c.Family {
+	case record.FamilyText, record.FamilyVarchar, record.FamilyChar, record.FamilyXML:
+		f.Type = change.Text
+	case record.FamilyBlob:
+		f.Type = change.Bytes
+	case record.FamilyJSON:
+		f.Type, f.Value = change.JSON, []byte("{}")
+	default:
+	}
+	return f
 }
 
 // dropGuesses reduces the result of such a row to its key and the values that the row had.

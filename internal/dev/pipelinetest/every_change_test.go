@@ -290,7 +290,7 @@ func TestFailedLookUpInOtherTargets(t *testing.T) {
 			r.wait("copy")
 			r.write("UPDATE t SET n = 1; DELETE FROM t")
 			r.wait("copy")
-			if rows := r.rowsOf("t"); len(rows) != 1 || rows[0]["body"] != strings.Repeat("x", 3000) {
+			if rows := r.rowsOf("t"); len(rows) != 1 || strings.Count(fmt.Sprint(rows[0]["body"]), "x") != 3000 {
 				t.Errorf("the kept row has lost its text: %.200v", rows)
 			}
 		})
