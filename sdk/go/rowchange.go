@@ -16,6 +16,9 @@ const (
 	Insert = "insert"
 	Update = "update"
 	Delete = "delete"
+	// Truncate has no row, and stands for the removal of all rows of a table. Only a pipeline's
+	// target with truncations: send gets it.
+	Truncate = "truncate"
 )
 
 // The origins of a RowChange.

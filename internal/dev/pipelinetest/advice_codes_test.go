@@ -29,6 +29,7 @@ var codesWithoutCase = map[connectors.Code]string{
 	connectors.CodeRowRejected:       "TestRejectedRows follows its fix",
 	connectors.CodeUnapproved:        "TestChangesLoadLittle follows its fix",
 	connectors.CodeHelperTable:       "the status has a note instead, which TestPerconaSchemaChange follows",
+	connectors.CodeTruncationOmitted: "the definition has chosen it, so the status has only a note",
 	connectors.CodeChangesMissed:     "nothing can fix it, so the status has a note and an incident instead",
 	connectors.CodeMoreFindings:      "it only counts other findings",
 	connectors.CodeEmptyTableMissing: "it needs a source without table events, which no pipeline has",

@@ -324,6 +324,8 @@ var pipelineShards = []suite{
 			TestReportsOfSeveralTargets TestRemovedReportsArrive TestTraceAfterEdits TestFormatOfFunctionTargets
 			TestShadowWritesNoReports TestMySQLStatementsKeepReloadWaiting
 			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
+			TestTruncationsReachReceivers TestEventsOfUnpublishedTables TestEventsOfNewTables
+			TestFailedLookUpWritesNoNull TestFailedLookUpInOtherTargets
 			TestTruncationInAllPartitions TestKeyOfSharedStep TestURLsArriveAsWritten
 			TestTraceMissingRow TestTraceUnsentMail TestTraceThroughSteps TestBusyReceivers TestQueuesDown
 			TestRejectedRows TestManyRejectedRows TestSkipForOneTarget TestCopyLacksSkippedChange`},

@@ -85,7 +85,7 @@ export class RowChange {
   /** The same in every retry. Use it as the idempotency key of a request. */
   readonly id: string = "";
   /** A row of a snapshot is an insert. */
-  op: "insert" | "update" | "delete" = "insert";
+  op: "insert" | "update" | "delete" | "truncate" = "insert";
   readonly schema: string = "";
   table = "";
   /** The names of the key's columns. */

@@ -68,7 +68,9 @@ class RowChange:
     row: dict[str, Any]
     """The row after an insert or update, or before a delete. It lacks columns that the source has not logged."""
     op: str = "insert"
-    """insert, update or delete. A row of a snapshot is an insert."""
+    """insert, update or delete. A row of a snapshot is an insert.
+
+    A pipeline's target with `truncations: send` also gets truncate, which has an empty row."""
     schema: str = ""
     table: str = ""
     key: list[str] = dataclasses.field(default_factory=list)
