@@ -208,9 +208,14 @@ func (ed *tableEditor) DropEqual(ctx context.Context, from follow.Destination, c
 	return ed.swapper.swap(ctx, saved, next)
 }
 
-// Restore implements follow.Archive. A row may lie in another partition than the one that it
+// Restore implements follow.Archive. The target has no constraints.
+func (ed *tableEditor) Restore(ctx context.Context, saved, copyName string) (refused int64, err error) {
+	return 0, ed.restore(ctx, saved, copyName)
+}
+
+// restore writes saved rows to their copy. A row may lie in another partition than the one that it
 // replaces, so deletes come first. Of two equal versions, the later one counts.
-func (ed *tableEditor) Restore(ctx context.Context, saved, copyName string) error {
+func (ed *tableEditor) restore(ctx context.Context, saved, copyName string) error {
 	tgt, err := ed.catalog.reread(ctx, copyName)
 	if err == nil {
 		err = ed.catalog.readPlacing(ctx, tgt)

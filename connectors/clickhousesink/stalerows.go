@@ -40,7 +40,7 @@ func (sw *staleSweeper) count(
 	for _, name := range key {
 		texts = append(texts, "ifNull(toString("+quote(name)+"), '')")
 	}
-	q := fmt.Sprintf("SELECT %s FROM %s LIMIT %d", strings.Join(texts, ", "), from, follow.ExampleKeys)
+	q := fmt.Sprintf("SELECT %s FROM %s LIMIT %d", strings.Join(texts, ", "), from, rows.ExampleKeys())
 	found.Keys, err = sw.db.readAll(ctx, table, q, len(key))
 	return found, err
 }

@@ -212,7 +212,119 @@ func savesTwiceCase(r *eventRun) {
 	r.saved()
 	t.by(guard.Mark{Incident: "second"}, func() { t.put(1, 12) })
 	r.undo(r.saved()[0])
-	r.expect("t", "val", "10")
+	r.expect("t", "val", "12") // that is a newer change
+	r.expectLeftOut(1, "1")
+}
+
+// expectLeftOut checks the result of an undo of the oldest saved table.
+func (r *eventRun) expectLeftOut(newer int64, keys ...string) {
+	r.t.Helper()
+	got := r.saved()[0].Undo
+	lacks := func(key string) bool { return !strings.Contains(got.Keys, key) }
+	if got.Newer != newer || slices.ContainsFunc(keys, lacks) {
+		r.t.Fatalf("the undo has left out %+v, want %d rows with the keys %q", got, newer, keys)
+	}
+}
+
+// savesNewerCase has each kind of change between a repair and its undo.
+func savesNewerCase(r *eventRun) {
+	var rows [][]any
+	for id := 1; id <= 9; id++ {
+		rows = append(rows, cells(id, 10*id))
+	}
+	t := r.createInPipeline(twoColumns, rows...)
+	t.by(guard.Mark{Incident: "repair"}, func() {
+		for id := 1; id <= 5; id++ {
+			t.put(id, 10*id+1)
+		}
+		for id := 6; id <= 9; id++ {
+			t.remove(id)
+		}
+	})
+	t.put(1, 12) // before the count
+	saved := r.saved()[0]
+	r.stop()
+	t.remove(2)
+	t.put(3, 32)
+	t.put(3, 31)
+	t.put(6, 62)
+	t.put(7, 72)
+	t.remove(7)
+	t.by(guard.Mark{By: guard.ByOrderedReload}, func() {
+		t.put(4, 42)
+		t.put(5, 51)
+		t.put(8, 82)
+	})
+	r.undo(saved)
+	r.expect("t", "val", "12", "31", "42", "50", "62", "82", "90")
+	r.expectLeftOut(7, "1", "2", "3", "4", "6", "7", "8")
+	t.put(5, 51)
+	t.remove(9)
+	r.undo(saved)
+	r.expect("t", "val", "12", "31", "42", "51", "62", "82")
+	r.expectLeftOut(9)
+}
+
+// keepOneOfTwo has a repair that deletes the rows 1 and 2, of which a user has then kept the first.
+func (r *eventRun) keepOneOfTwo() *sourceTable {
+	r.t.Helper()
+	t := r.createInPipeline(twoColumns, cells(1, 10), cells(2, 20), cells(3, 30), cells(4, 40))
+	r.request(guard.Request{Keep: t.rowsWithKeys(1)})
+	t.by(guard.Mark{Incident: "repair"}, func() {
+		t.remove(1)
+		t.remove(2)
+		t.put(4, 41)
+	})
+	r.expectSaved("val", "20", "40")
+	return t
+}
+
+func savesRenamedTableCase(r *eventRun) {
+	t := r.keepOneOfTwo()
+	t.rename("u")
+	t.put(4, 42)
+	t.by(guard.Mark{Incident: "later"}, func() { t.remove(1) })
+	saved := r.saved()[0]
+	if saved.Table != "shop."+r.prefix+"u" {
+		r.t.Fatalf("the saved rows belong to %s", saved.Table)
+	}
+	r.undo(saved)
+	r.expect("u", "val", "10", "20", "30", "42")
+}
+
+// savesSwappedCase ends as an online migration does: a new table takes the name, and the old one
+// goes.
+func savesSwappedCase(r *eventRun) {
+	r.config["drop.enabled"] = "true"
+	old, next := r.keepOneOfTwo(), r.declare("next", "1 id* bigint; 2 val bigint")
+	next.mark, next.order = ordered, guard.Mark{By: guard.ByOrderedReload}.String()
+	next.load(cells(3, 30), cells(4, 41))
+	next.order = byLog.String()
+	old.rename("former")
+	next.rename("t")
+	old.event(connectors.TableDropped)
+	saved := r.expectSaved("val", "20", "40")
+	next.by(guard.Mark{Incident: "later"}, func() { next.remove(1) })
+	r.expect("t", "val", "10", "30", "41")
+	r.undo(saved)
+	r.expect("t", "val", "10", "20", "30", "40")
+}
+
+// savesMigratedCase changes the columns and the key of a copy with saved and kept rows.
+func savesMigratedCase(r *eventRun) {
+	t := r.keepOneOfTwo()
+	t.alter("1 id* bigint; 2 val* bigint")
+	t.by(guard.Mark{By: guard.ByOrderedReload}, func() { t.load(cells(3, 30), cells(4, 41)) })
+	saved := r.saved()
+	if reason := r.Skip["rekeys_saved"]; reason != "" { // all rows stay saved
+		if len(saved) != 2 || !saved[0].Misfit || saved[0].Rows+saved[1].Rows != 3 {
+			r.t.Fatalf("the saved tables are %+v", saved)
+		}
+		return
+	}
+	r.expect("t", "val", "10", "30", "41")
+	r.undo(saved[0])
+	r.expect("t", "val", "10", "20", "30", "40", "41")
 }
 
 func savesShardCase(r *eventRun) {

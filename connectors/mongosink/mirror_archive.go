@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/mongoclient"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -201,8 +202,43 @@ func (m *mirror) forIDs(ctx context.Context, collection string, stages mongo.Pip
 	return explain(cursor.Err())
 }
 
-// Restore implements follow.Archive.
-func (m *mirror) Restore(ctx context.Context, saved, copyName string) error {
+// Restore implements follow.Archive. A document can make way for another one, so the refused
+// documents are tried again while any succeeds.
+func (m *mirror) Restore(ctx context.Context, saved, copyName string) (refused int64, _ error) {
 	unstamp := bson.D{{Key: "$unset", Value: follow.StampColumn}}
-	return m.aggregate(ctx, saved, mongo.Pipeline{unstamp, mergeInto(copyName, "replace")})
+	err := m.aggregate(ctx, saved, mongo.Pipeline{unstamp, mergeInto(copyName, "replace")})
+	if !mongoclient.HasCode(err, codeDuplicateKey) && !mongoclient.HasCode(err, codeInvalidDocument) {
+		return 0, err
+	}
+	if err := m.update(ctx, saved, follow.Shard{}, operation("$unset", follow.StampColumn, "")); err != nil {
+		return 0, err
+	}
+	var left []bson.Raw
+	err = readPages(ctx, m.db.Collection(saved), bson.D{}, func(page []bson.Raw) error {
+		some, err := m.replaceFitting(ctx, copyName, page)
+		left = append(left, some...)
+		return err
+	})
+	for before := 0; err == nil && len(left) != before; {
+		before = len(left)
+		left, err = m.replaceFitting(ctx, copyName, left)
+	}
+	if err != nil {
+		return 0, err
+	}
+	for page := range slices.Chunk(left, pageDocuments) {
+		if _, err := m.db.Collection(saved).DeleteMany(ctx, filterOfAll(page)); err != nil {
+			return 0, explain(err)
+		}
+	}
+	return int64(len(left)), nil
+}
+
+// replaceFitting writes documents to a collection, and returns those that it refuses.
+func (m *mirror) replaceFitting(ctx context.Context, name string, docs []bson.Raw) (refused []bson.Raw, _ error) {
+	refusals, err := m.send(ctx, m.db.Collection(name), replacementsOf(docs), false)
+	for _, r := range refusals {
+		refused = append(refused, docs[r.Index])
+	}
+	return refused, err
 }

@@ -32,16 +32,16 @@ func (m *mirror) Count(
 		count, err := m.db.Collection(name).CountDocuments(ctx, filter)
 		found.Rows += count
 		if err == nil && count > 0 && len(key) > 0 && len(found.Keys) == 0 {
-			found.Keys, err = m.exampleIDs(ctx, name, filter)
+			found.Keys, err = m.exampleIDs(ctx, name, filter, rows.ExampleKeys())
 		}
 		return explain(err)
 	})
 	return found, err
 }
 
-func (m *mirror) exampleIDs(ctx context.Context, name string, filter bson.D) (keys [][]string, _ error) {
+func (m *mirror) exampleIDs(ctx context.Context, name string, filter bson.D, limit int) (keys [][]string, _ error) {
 	var documents []bson.Raw
-	some := options.Find().SetLimit(follow.ExampleKeys).SetProjection(bson.D{{Key: "_id", Value: 1}})
+	some := options.Find().SetLimit(int64(limit)).SetProjection(bson.D{{Key: "_id", Value: 1}})
 	cursor, err := m.db.Collection(name).Find(ctx, filter, some)
 	if err == nil {
 		err = cursor.All(ctx, &documents)

@@ -42,6 +42,9 @@ const (
 type queue struct {
 	task         *task
 	mirror, side *mongo.Collection
+	// displace removes the kept documents that have caused some refusals, and reports whether there
+	// were any.
+	displace func(ctx context.Context, docs []bson.Raw, refusals []mongo.BulkWriteError) (bool, error)
 	// exists means that the side collection may exist, and used that it may have documents.
 	exists, used bool
 	capped       bool
@@ -190,6 +193,28 @@ func (q *queue) remove(ctx context.Context, c *mongo.Collection, docs []bson.Raw
 	return q.writeAll(ctx, c, models)
 }
 
+func replacementsOf(docs []bson.Raw) []mongo.WriteModel {
+	models := make([]mongo.WriteModel, len(docs))
+	for i, doc := range docs {
+		models[i] = mongo.NewReplaceOneModel().SetFilter(filterOf(doc)).SetReplacement(doc).SetUpsert(true)
+	}
+	return models
+}
+
+// replace writes documents to the mirror, in place of any kept documents that have their unique
+// values.
+func (q *queue) replace(ctx context.Context, docs []bson.Raw) ([]mongo.BulkWriteError, error) {
+	for {
+		refusals, err := q.task.send(ctx, q.mirror, replacementsOf(docs), false)
+		if err != nil || len(refusals) == 0 {
+			return refusals, err
+		}
+		if hasDisplaced, err := q.displace(ctx, docs, refusals); !hasDisplaced || err != nil {
+			return refusals, err
+		}
+	}
+}
+
 // move moves the matching documents that the mirror accepts. onDuplicates, unless it is nil, gets the
 // documents that a unique index refuses.
 func (q *queue) move(ctx context.Context, filter bson.D, onDuplicates func([]bson.Raw) error) (remainder, error) {
@@ -200,11 +225,7 @@ func (q *queue) move(ctx context.Context, filter bson.D, onDuplicates func([]bso
 				return err
 			}
 		}
-		models := make([]mongo.WriteModel, len(page))
-		for i, doc := range page {
-			models[i] = mongo.NewReplaceOneModel().SetFilter(filterOf(doc)).SetReplacement(doc).SetUpsert(true)
-		}
-		refusals, err := q.task.send(ctx, q.mirror, models, false)
+		refusals, err := q.replace(ctx, page)
 		if err != nil {
 			return err
 		}

@@ -70,6 +70,9 @@ func (w *waiting) newQueue(name string, info collectionInfo) *queue {
 	return &queue{
 		task: &w.m.task, mirror: w.m.db.Collection(name), side: w.m.db.Collection(sideOf(name)),
 		capped: info.capped && w.m.designer.enabled,
+		displace: func(ctx context.Context, docs []bson.Raw, refusals []mongo.BulkWriteError) (bool, error) {
+			return w.m.displaceKept(ctx, name, docs, refusals)
+		},
 	}
 }
 

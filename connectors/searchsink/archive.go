@@ -162,8 +162,13 @@ func haveSameValues(old, now source) bool {
 	return true
 }
 
-// Restore implements follow.Archive.
-func (e *indexEditor) Restore(ctx context.Context, saved, copyName string) error {
+// Restore implements follow.Archive. The target has no constraints.
+func (e *indexEditor) Restore(ctx context.Context, saved, copyName string) (refused int64, err error) {
+	return 0, e.restore(ctx, saved, copyName)
+}
+
+// restore writes saved rows to their copy.
+func (e *indexEditor) restore(ctx context.Context, saved, copyName string) error {
 	version, err := e.eventVersion(ctx)
 	if err != nil {
 		return err

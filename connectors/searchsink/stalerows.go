@@ -69,7 +69,7 @@ func (e *indexEditor) Count(
 	}
 	err = e.rewriteStale(ctx, name, rows, func(h *hit, _ *document) []*write {
 		found.Rows++
-		if len(found.Keys) < follow.ExampleKeys {
+		if len(found.Keys) < rows.ExampleKeys() {
 			found.Keys = append(found.Keys, []string{h.ID})
 		}
 		return nil

@@ -48,7 +48,8 @@ func TestTableCases(t *testing.T) {
 		Crashes: true,
 		Skip: map[string]string{
 			"missing_table": noSchema, "missing_column": noSchema,
-			"changed_key": "the sink continues with a finding, which TestChangedKey checks",
+			"changed_key":  "the sink continues with a finding, which TestChangedKey checks",
+			"rekeys_saved": "a document cannot get another ID",
 		},
 	}.Run(t)
 }

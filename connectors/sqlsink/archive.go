@@ -108,7 +108,7 @@ func (t *streamTarget) HasKeys(ctx context.Context, copyName string, keys follow
 
 // SaveKeys implements follow.Archive.
 func (t *streamTarget) SaveKeys(ctx context.Context, from string, keys follow.Keys, to follow.Destination) error {
-	tgt, err := t.schema.presentTarget(ctx, from)
+	tgt, err := t.schema.presentTarget(ctx, cmp.Or(keys.Copy, from))
 	if err != nil {
 		return err
 	}
@@ -238,45 +238,5 @@ func (t *streamTarget) DropEqual(ctx context.Context, from follow.Destination, c
 			") millrace_rows GROUP BY digest) millrace_balance WHERE surplus<=0)"
 	}
 	_, err = t.tx.exec(ctx, saved, "DELETE FROM "+q(saved)+" WHERE "+isEqual)
-	return err
-}
-
-// Restore implements follow.Archive. It updates existing rows, so that the rows that refer to them stay.
-func (t *streamTarget) Restore(ctx context.Context, saved, copyName string) error {
-	p, err := t.pair(ctx, saved, copyName)
-	if err != nil {
-		return err
-	}
-	var columns, values, sets []string
-	for _, name := range p.columns {
-		c, value := p.copy.Column(name), t.dialect.Column(name)
-		if c.Generated {
-			continue
-		}
-		if c.Text != p.saved.Column(name).Text {
-			value = t.dialect.Cast(value, c)
-		}
-		columns, values = append(columns, name), append(values, value)
-		if !c.Key && !c.Always {
-			sets = append(sets, t.dialect.Column(name)+"=(SELECT "+value+t.sql.fromPartner(copyName, saved, p.key)+")")
-		}
-	}
-	q := t.dialect.Quote
-	insert := t.sql.insertInto(copyName, columns) + " SELECT " + strings.Join(values, ",") + " FROM " + q(saved)
-	if len(p.key) == 0 {
-		digest := t.dialect.Digest(p.columns)
-		if err := t.deleteRows(ctx, copyName, digest+" IN (SELECT "+digest+" FROM "+q(saved)+")"); err != nil {
-			return err
-		}
-		_, err = t.tx.exec(ctx, copyName, insert)
-		return err
-	}
-	if len(sets) > 0 {
-		update := "UPDATE " + q(copyName) + " SET " + strings.Join(sets, ",")
-		if _, err := t.tx.exec(ctx, copyName, update+" WHERE "+t.sql.hasPartner(copyName, saved, p.key)); err != nil {
-			return err
-		}
-	}
-	_, err = t.tx.exec(ctx, copyName, insert+" WHERE NOT "+t.sql.hasPartner(saved, copyName, p.key))
 	return err
 }

@@ -19,7 +19,7 @@ func (t *tableEditor) Count(ctx context.Context, table string, rows follow.Stale
 	if err != nil {
 		return follow.Tally{}, err
 	}
-	return t.countCurrent(ctx, table, condition, key)
+	return t.countCurrent(ctx, table, condition, key, rows.ExampleKeys())
 }
 
 // staleCondition selects the rows of a shard that Except and Only allow.
@@ -48,7 +48,7 @@ func (t *tableEditor) staleCondition(ctx context.Context, table string, rows fol
 
 // countCurrent counts the rows that retire would change.
 func (t *tableEditor) countCurrent(
-	ctx context.Context, table, condition string, key []string,
+	ctx context.Context, table, condition string, key []string, examples int,
 ) (found follow.Tally, err error) {
 	switch t.following.Shape {
 	case tables.SoftDelete:
@@ -71,7 +71,7 @@ func (t *tableEditor) countCurrent(
 		texts = append(texts, "concat_ws('',"+t.dialect.Column(name)+")") // text, also for NULL
 	}
 	found.Keys, err = t.run.query(ctx, table, "SELECT "+strings.Join(texts, ",")+from+" LIMIT "+
-		strconv.Itoa(follow.ExampleKeys))
+		strconv.Itoa(examples))
 	return found, err
 }
 
@@ -104,7 +104,7 @@ func (t *streamTarget) CountUnseen(
 	case s.Side() == follow.SideKeys:
 		var stale string
 		if stale, err = t.staleCondition(ctx, s.Target, rows); err == nil {
-			found, err = t.countCurrent(ctx, s.Target, stale+" AND "+m.unseen, key)
+			found, err = t.countCurrent(ctx, s.Target, stale+" AND "+m.unseen, key, rows.ExampleKeys())
 		}
 	default:
 		from := " FROM " + side.balance(m, rows.Shard) + " WHERE surplus>0"

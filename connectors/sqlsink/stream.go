@@ -70,7 +70,7 @@ func newStream(ctx context.Context, t *topicSink) (*stream, error) {
 	cascades.saveWhere = target.saveWhere
 	w := &streamWriter{
 		session: t.session, schema: t.schema, changes: t.changes, writer: t.writer, txn: tx,
-		cascades: cascades, differ: store.differ,
+		cascades: cascades, displacer: displacer{target: target, writer: t.writer}, differ: store.differ,
 	}
 	reader := &streamReader{
 		session: t.session, schema: t.schema, changes: t.changes, names: t.names, replacer: t.replacer,

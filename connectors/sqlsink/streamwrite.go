@@ -15,11 +15,12 @@ import (
 // streamWriter writes the pending changes of stream topics.
 type streamWriter struct {
 	*session
-	schema   *schema
-	changes  *changeSet
-	writer   *writer
-	txn      *streamTx
-	cascades *cascader
+	schema    *schema
+	changes   *changeSet
+	writer    *writer
+	txn       *streamTx
+	cascades  *cascader
+	displacer displacer
 	// differ reports a copy as wrong. why completes "… because".
 	differ func(c *follow.State, why string)
 }
@@ -224,6 +225,9 @@ func (s *streamWriter) writeInOrder(ctx context.Context, p *pending, list []sqld
 		return guilty, err
 	}
 	if first == last {
+		if err := s.displacer.makeWay(ctx, p, part); err != nil {
+			return nil, err
+		}
 		if err := s.evict(ctx, p, list[len(list)-1]); err != nil {
 			return nil, err
 		}

@@ -24,6 +24,8 @@ import (
 const (
 	// countEvery is the pause between two counts of saved rows, unless a marker waits.
 	countEvery = 2 * time.Second
+	// checkEvery is the pause between two looks for saved tables that the target has lost.
+	checkEvery = time.Minute
 	// savedResultsMax is the number of results that a report keeps for the leader.
 	savedResultsMax = 20
 	// requestAttempts is the number of calls for a request whose errors may pass.
@@ -46,6 +48,7 @@ type savedRows struct {
 	// The remaining fields belong to the loop.
 	isRestored bool
 	counted    time.Time
+	checked    time.Time
 	pacer      backoff.Pacer
 }
 
@@ -133,7 +136,7 @@ func (s *savedRows) signal(data string) error {
 }
 
 // next returns the request that is due. hasMarker means that the leader waits for the sink.
-func (s *savedRows) next(hasMarker bool) (r guard.Request, isDue bool) {
+func (s *savedRows) next(hasMarker, isSingleTask bool) (r guard.Request, isDue bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.waiting) > 0 {
@@ -142,7 +145,14 @@ func (s *savedRows) next(hasMarker bool) (r guard.Request, isDue bool) {
 	if s.pacer.Paused() || !hasMarker && time.Since(s.counted) < countEvery {
 		return r, false
 	}
-	return guard.Request{Count: true}, isAnyUncounted(s.tables)
+	if isAnyUncounted(s.tables) {
+		return guard.Request{Count: true}, true
+	}
+	hasTables := false
+	for _, table := range s.tables {
+		hasTables = hasTables || table.Name != ""
+	}
+	return guard.Request{Check: true}, hasTables && isSingleTask && time.Since(s.checked) >= checkEvery
 }
 
 // hasUncounted reports whether a table's saved rows have yet to be counted.
@@ -189,7 +199,7 @@ func (l *loop) tendSavedRows(ctx context.Context) error {
 	if l.open.staged || l.within || len(l.offsets.done) == 0 {
 		return nil
 	}
-	request, isDue := s.next(len(l.tables.syncs) > 0)
+	request, isDue := s.next(len(l.tables.syncs) > 0, !l.spreading.deps.IsSpread)
 	if !isDue {
 		return nil
 	}
@@ -198,6 +208,11 @@ func (l *loop) tendSavedRows(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil || connectors.WantsRestart(err):
 		return cmp.Or(err, ctx.Err())
+	case request.Check && request.ID == "":
+		s.checked = time.Now()
+		if err != nil {
+			l.Logger.Warn("cannot check the saved rows", "err", l.Secrets.Error(err))
+		}
 	case request.Count:
 		s.counted = time.Now()
 		s.pacer.Record(began)
@@ -219,8 +234,12 @@ func (l *loop) passRequest(ctx context.Context, r guard.Request) (err error) {
 	if !follows {
 		return errors.New("the sink saves no rows")
 	}
-	if err := l.spreading.requireSingleTask(ctx); err != nil {
-		return err
+	// Only a single task gets a routine check, and that must not keep it from spreading its
+	// sources.
+	if isRoutine := r.Check && r.ID == ""; !isRoutine {
+		if err := l.spreading.requireSingleTask(ctx); err != nil {
+			return err
+		}
 	}
 	tp := slices.MinFunc(slices.Collect(maps.Keys(l.offsets.done)), func(a, b kafka.TopicPartition) int {
 		return cmp.Compare(a.Topic, b.Topic)

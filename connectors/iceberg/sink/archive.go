@@ -222,8 +222,13 @@ func findLacking(ctx context.Context, old, present *target, names []string) (map
 	return lacking, nil
 }
 
-// Restore implements follow.Archive. It writes the copy again, in one snapshot.
-func (t *task) Restore(ctx context.Context, saved, copyName string) error {
+// Restore implements follow.Archive. The target has no constraints.
+func (t *task) Restore(ctx context.Context, saved, copyName string) (refused int64, err error) {
+	return 0, t.restore(ctx, saved, copyName)
+}
+
+// restore writes saved rows to their copy. It writes the copy again, in one snapshot.
+func (t *task) restore(ctx context.Context, saved, copyName string) error {
 	return t.with(ctx, saved, func(src *target) error {
 		return t.with(ctx, copyName, func(dst *target) error {
 			restored, err := src.digestsOf(ctx, dst.identityNames())

@@ -65,7 +65,7 @@ func (t *task) Count(
 				return nil
 			}
 			found.Rows++
-			if len(key) > 0 && len(found.Keys) < follow.ExampleKeys {
+			if len(key) > 0 && len(found.Keys) < rows.ExampleKeys() {
 				found.Keys = append(found.Keys, tgt.printColumns(row, key))
 			}
 			return nil

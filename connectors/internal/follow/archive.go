@@ -2,6 +2,7 @@ package follow
 
 import (
 	"context"
+	"slices"
 
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -24,8 +25,9 @@ type Archive interface {
 	// With KeysOnly, the same key is enough.
 	DropEqual(ctx context.Context, saved Destination, other string) error
 	// Restore writes all rows of a saved table to the copy, in place of the rows with their keys.
-	// Records from the offset of the present event on replace them.
-	Restore(ctx context.Context, saved, copyName string) error
+	// Records from the offset of the present event on replace them. It removes the rows that an
+	// index or a constraint of the copy refuses from the saved table, and returns their number.
+	Restore(ctx context.Context, saved, copyName string) (refused int64, err error)
 }
 
 // Destination is a table that gets rows of a copy.
@@ -43,11 +45,42 @@ type Keys struct {
 	Table *record.Table
 	// Rows are rows of Table, of which only the key counts.
 	Rows []record.Row
+	// Copy names the copy if SaveKeys reads from one of its saved tables.
+	Copy string
+}
+
+// project returns a table with some columns, and their indexes in src. keep must select the key.
+func project(src *record.Table, keep func(at int) bool) (narrow *record.Table, from []int) {
+	narrow = new(*src)
+	narrow.Columns, narrow.Key, narrow.MessageKey = nil, nil, nil
+	for at, c := range src.Columns {
+		if keep(at) {
+			narrow.Columns, from = append(narrow.Columns, c), append(from, at)
+		}
+	}
+	for _, at := range src.Key {
+		narrow.Key = append(narrow.Key, slices.Index(from, at))
+	}
+	return narrow, from
+}
+
+// narrowed returns the keys without the other columns, which a saved table may lack.
+func (k Keys) narrowed() Keys {
+	table, from := project(k.Table, func(at int) bool { return slices.Contains(k.Table.Key, at) })
+	narrow := Keys{Table: table, Copy: k.Copy}
+	for _, row := range k.Rows {
+		key := make(record.Row, len(from))
+		for i, at := range from {
+			key[i] = row[at]
+		}
+		narrow.Rows = append(narrow.Rows, key)
+	}
+	return narrow
 }
 
 // only returns the keys that a result of HasKeys has found.
 func (k Keys) only(found []bool) Keys {
-	some := Keys{Table: k.Table}
+	some := Keys{Table: k.Table, Copy: k.Copy}
 	for i, row := range k.Rows {
 		if found[i] {
 			some.Rows = append(some.Rows, row)

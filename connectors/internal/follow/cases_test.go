@@ -119,7 +119,7 @@ func (k *stampSink) Put(ctx context.Context, records []record.Record) error {
 	}
 	r := &records[0] // the cases put one at a time
 	c := r.Value.(*record.ChangeEvent)
-	c, err = k.Row(ctx, c.Table.Name, r, c)
+	c, err = k.Row(ctx, k.db.nameOf(c.Table.Name), r, c)
 	if c == nil || err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func rowOf(c *record.ChangeEvent) memoryRow {
 }
 
 func (k *stampSink) write(r *record.Record, c *record.ChangeEvent) error {
-	t, row := k.db.Tables[c.Table.Name], rowOf(c)
+	t, row := k.db.Tables[k.db.nameOf(c.Table.Name)], rowOf(c)
 	if t == nil {
 		return k.CheckAddition(c.Table.Name, "")
 	}
@@ -267,7 +267,7 @@ func (k *sideSink) Put(ctx context.Context, records []record.Record) error {
 		k.report()
 		return nil
 	}
-	states := k.StatesOf(c.Table.Name)
+	states := k.StatesOf(k.db.nameOf(c.Table.Name))
 	s := states[max(0, slices.IndexFunc(states, func(s *State) bool { return s.Origin == k.shardOf(c) }))]
 	c, err = k.withShape(s, r, c)
 	if err != nil {

@@ -187,6 +187,9 @@ func (e definer) dropColumns(ctx context.Context) error {
 				return err
 			}
 		}
+		if err := saver(e).noteDropped(ctx, name); err != nil {
+			return err
+		}
 		if err := e.dropColumn(ctx, name); err != nil {
 			return err
 		}
@@ -207,6 +210,9 @@ func (e definer) fillColumns(ctx context.Context) error {
 		default:
 			what := fmt.Sprintf("fill column %q of table %s", c.Name, e.table)
 			if err := e.change(ctx, what, func() error { return e.f.target.Fill(ctx, e.table, c, e.shard()) }); err != nil {
+				return err
+			}
+			if err := saver(e).fillSaved(ctx, c); err != nil {
 				return err
 			}
 		}

@@ -88,7 +88,7 @@ func (e converter) agreedColumns() (indexes []int) {
 // apply sets the rows aside first if the conversion would lose past rows, which no reload brings back.
 func (e converter) apply(ctx context.Context, change Conversion) error {
 	f, shared := e.f, len(e.peers()) > 0
-	if err := saver(e).convertKept(ctx, change); err != nil {
+	if err := saver(e).convertBeside(ctx, change); err != nil {
 		return err
 	}
 	isUnsaved := saver(e).isAutomatic() && !e.saved[e.s.Key] && !saver(e).mayGoAhead()

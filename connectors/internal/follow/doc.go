@@ -31,7 +31,8 @@
 // NAME__saved_HASH. Rows that turn out equal leave that table again. If saving fails, the former
 // rows stay in the copy, and a finding asks the user. The keys in a table NAME__kept_HASH are those
 // of the rows that a user has kept or put back. Only the log changes such rows. The deletes of a
-// complete delivery wait in a table NAME__work_HASH until the gate has counted them.
+// complete delivery wait in a table NAME__work_HASH until the gate has counted them. Two more such
+// tables beside each saved one show an undo which rows have had a newer change; see guard.UndoRule.
 //
 // # The guard
 //

@@ -36,6 +36,8 @@ type event struct {
 	listed Guard
 	// hasStaleRows means that the end of a limited reload has counted rows that it will remove.
 	hasStaleRows bool
+	// inherits means that the saved tables under the copy's name may be those of a predecessor.
+	inherits, inheritsOtherKey bool
 }
 
 type step = func(context.Context) error
@@ -85,7 +87,7 @@ func (e *event) apply(ctx context.Context) error {
 		steps = []step{
 			e.locate, e.begin, delivery{e}.judgeLists, placer{e}.place, saver{e}.begin, e.define, placer{e}.moveRows,
 			sharder{e}.retireDropped, guardian{e}.update, reloads.beginWithSide, reloads.end, delivery{e}.keepQuestion,
-			saver{e}.noteUnswept, saver{e}.end, e.findOwner, e.noteTypes,
+			saver{e}.noteUnswept, saver{e}.end, saver{e}.finishMoves, e.findOwner, e.noteTypes,
 		}
 	}
 	if err := runSteps(ctx, steps...); err != nil {

@@ -157,7 +157,11 @@ func (f *Follower) Admit(ctx context.Context, records []record.Record) ([]record
 		}
 		refused = append(refused, some...)
 	}
-	return without(records, refused), nil
+	records = without(records, refused)
+	if err := g.noteLogged(ctx, records); err != nil {
+		return nil, err
+	}
+	return records, nil
 }
 
 // without returns the records, in which those with some indexes have only their places.
@@ -199,13 +203,11 @@ func (g *gate) sort(ctx context.Context, records []record.Record) (all []*admiss
 				continue
 			}
 		}
-		table, c, err := g.f.target.Locate(ctx, r)
-		if err != nil && !isLasting(ctx, err) {
+		table, c, err := g.locate(ctx, r)
+		if err != nil {
 			return nil, err
-		} else if err != nil { // the sink refuses the record too, with the better message
-			continue
 		}
-		if !g.f.transactional() && g.f.precedesEvent(g.f.stateOf(table, r, c), r) { // Row drops it
+		if c == nil {
 			continue
 		}
 		a := known[id]
@@ -223,6 +225,21 @@ func (g *gate) sort(ctx context.Context, records []record.Record) (all []*admiss
 		}
 	}
 	return slices.DeleteFunc(all, func(a *admission) bool { return len(a.records) == 0 }), nil
+}
+
+// locate returns a record's copy and change. The change is nil if the sink will not write the
+// record.
+func (g *gate) locate(ctx context.Context, r *record.Record) (table string, c *record.ChangeEvent, err error) {
+	table, c, err = g.f.target.Locate(ctx, r)
+	switch {
+	case err != nil && !isLasting(ctx, err):
+		return "", nil, err
+	case err != nil: // the sink refuses the record too, with the better message
+		return "", nil, nil
+	case !g.f.transactional() && g.f.precedesEvent(g.f.stateOf(table, r, c), r): // Row drops it
+		return "", nil, nil
+	}
+	return table, c, nil
 }
 
 // needsLog reports whether any copy must save rows for the changes of an unbroken log.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -100,10 +99,19 @@ func (e saver) begin(ctx context.Context) error {
 	if s.Continuity.Break != "" {
 		s.Continuity.Break = e.incident()
 	}
-	if isEmptied := e.Cause != "" && !e.isLimited(); isEmptied || e.Confirmed == "*" {
-		return e.f.gate.release(ctx, s.Target)
+	isEmptied := e.Cause != "" && !e.isLimited()
+	if isEmptied && !isAutomatic {
+		if err := e.f.gate.noteEmptied(ctx, s.Target, e.shard()); err != nil {
+			return err
+		}
 	}
-	return nil
+	if !isEmptied && e.Confirmed != "*" {
+		return nil
+	}
+	if err := e.f.gate.release(ctx, s.Target); err != nil {
+		return err
+	}
+	return e.f.gate.saved.edit(ctx, s.Target, func(saved *guard.SavedTable) { saved.Carried = false })
 }
 
 // end follows the event's other steps. A copy regains its continuity when no question is left.
@@ -139,10 +147,7 @@ func (e saver) keptTable(ctx context.Context) (string, error) {
 	if !e.isActive() || e.s.Target == "" {
 		return "", nil
 	}
-	if keeps, err := e.f.gate.keeps(ctx, e.s.Target); !keeps || err != nil {
-		return "", err
-	}
-	return e.f.keptName(e.s.Target), nil
+	return e.f.KeptTable(ctx, e.s.Target)
 }
 
 // changeKept applies a step of the event to the table of kept rows too, so that their keys still match.
@@ -153,48 +158,6 @@ func (e saver) changeKept(ctx context.Context, step func(kept string) error) err
 	}
 	defer e.f.gate.forget()
 	return step(kept)
-}
-
-// renameBeside renames a column in the kept keys and the saved rows of the event's copy.
-func (e saver) renameBeside(ctx context.Context, m tables.Move) error {
-	if !e.isActive() {
-		return nil
-	}
-	rename := func(table string) error {
-		found, err := e.f.target.Inspect(ctx, table)
-		if err != nil || !slices.Contains(found.Columns, m.From) || slices.Contains(found.Columns, m.To) {
-			return err
-		}
-		return e.f.target.RenameColumn(ctx, table, m.From, m.To)
-	}
-	saved, err := e.f.gate.saved.namesOf(ctx, e.table)
-	for i := 0; i < len(saved) && err == nil; i++ {
-		err = rename(saved[i])
-	}
-	if err != nil {
-		return err
-	}
-	return e.changeKept(ctx, rename)
-}
-
-// convertKept follows a conversion of the key. Another key ends the keeping, so the rows are saved.
-func (e saver) convertKept(ctx context.Context, change Conversion) error {
-	change.Columns = slices.DeleteFunc(slices.Clone(change.Columns), func(at int) bool {
-		return !slices.Contains(change.Table.Key, at)
-	})
-	if change.Adopted || !change.Rekey && len(change.Columns) == 0 {
-		return nil
-	}
-	return e.changeKept(ctx, func(kept string) error {
-		if !change.Rekey {
-			_, err := e.f.target.Convert(ctx, kept, change)
-			return err
-		}
-		if _, err := e.saveAll(ctx, e.s); err != nil {
-			return err
-		}
-		return e.f.target.DropTable(ctx, kept)
-	})
 }
 
 // noteAside reports the rows of a replaced table, which the event has copied to another table.

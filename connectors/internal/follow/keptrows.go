@@ -58,10 +58,37 @@ func (g *gate) saveReplacedKept(ctx context.Context, a *admission) error {
 	if err != nil || !slices.Contains(isKept, true) {
 		return err
 	}
-	of := savedFor{a.table, a.keys.Table.Database + "." + a.keys.Table.Name, guard.KeptIncident(time.Now())}
-	err = g.saved.add(ctx, of, func(to Destination) error {
+	return g.saveKept(ctx, a.table, a.keys.Table.Database+"."+a.keys.Table.Name, func(to Destination) error {
 		return g.archive.SaveKeys(ctx, a.table, a.keys.only(isKept), to)
 	})
+}
+
+// KeptTable returns the table with the keys of a copy's kept rows, or "" if there is none.
+func (f *Follower) KeptTable(ctx context.Context, table string) (string, error) {
+	if f.gate == nil {
+		return "", nil
+	}
+	if keeps, err := f.gate.keeps(ctx, table); !keeps || err != nil {
+		return "", err
+	}
+	return f.keptName(table), nil
+}
+
+// SaveDisplaced saves kept rows that stand in the way of a row of the source, as in a unique index.
+// The sink then deletes them. save copies them to a table as Archive.SaveKeys does.
+func (f *Follower) SaveDisplaced(ctx context.Context, table string, save func(Destination) error) error {
+	if err := f.tc.RequireSingleTask(ctx); err != nil {
+		return err
+	}
+	source := table
+	if names := f.sourcesOf(table); len(names) > 0 {
+		source = names[0]
+	}
+	return f.gate.saveKept(ctx, table, source, save)
+}
+
+func (g *gate) saveKept(ctx context.Context, table, source string, save func(Destination) error) error {
+	err := g.saved.add(ctx, savedFor{table, source, guard.KeptIncident(time.Now())}, save)
 	if _, isUnsaved := errors.AsType[unsavedError](err); isUnsaved {
 		return nil
 	}
@@ -71,13 +98,8 @@ func (g *gate) saveReplacedKept(ctx context.Context, a *admission) error {
 // releaseReplaced ends the keeping of the rows that saveReplacedKept has put into a table. Otherwise
 // their keys would hide later damage.
 func (g *gate) releaseReplaced(ctx context.Context, saved guard.SavedTable) error {
-	if saved.Kind != guard.ReplacedKeptRows {
+	if saved.Kind != guard.ReplacedKeptRows || saved.Misfit {
 		return nil
 	}
-	for _, name := range []string{saved.Name, g.f.keptName(saved.Copy)} {
-		if exists, err := g.archive.HasTable(ctx, name); !exists || err != nil {
-			return err
-		}
-	}
-	return g.archive.DropEqual(ctx, g.f.keptKeys(saved.Copy), saved.Name)
+	return g.subtract(ctx, g.f.keptKeys(saved.Copy), saved.Name)
 }

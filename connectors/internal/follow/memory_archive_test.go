@@ -77,12 +77,12 @@ func (m *memoryTarget) DropEqual(_ context.Context, from Destination, copyName s
 	return nil
 }
 
-func (m *memoryTarget) Restore(_ context.Context, saved, copyName string) error {
+func (m *memoryTarget) Restore(_ context.Context, saved, copyName string) (refused int64, _ error) {
 	for _, r := range m.Tables[saved].Rows {
 		for m.Tables[copyName].remove(r) {
 			continue
 		}
 	}
 	m.Tables[copyName].Rows = append(m.Tables[copyName].Rows, m.Tables[saved].clone(Shard{}).Rows...)
-	return nil
+	return 0, nil
 }

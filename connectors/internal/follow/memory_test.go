@@ -74,7 +74,11 @@ func (t *memoryTable) clone(shard Shard) *memoryTable {
 type memoryTarget struct {
 	Tables map[string]*memoryTable
 	shape  tables.Shape
+	// names has the routes of some source tables.
+	names map[string]string
 }
+
+func (m *memoryTarget) nameOf(table string) string { return cmp.Or(m.names[table], table) }
 
 func keyNames(t *record.Table) (names []string) {
 	for _, at := range t.Key {
@@ -83,12 +87,12 @@ func keyNames(t *record.Table) (names []string) {
 	return names
 }
 
-func (*memoryTarget) Locate(_ context.Context, sample *record.Record) (string, *record.ChangeEvent, error) {
+func (m *memoryTarget) Locate(_ context.Context, sample *record.Record) (string, *record.ChangeEvent, error) {
 	c, err := ReadSample(&tables.Reader{}, sample)
 	if err != nil {
 		return "", nil, err
 	}
-	return c.Table.Name, c, nil
+	return m.nameOf(c.Table.Name), c, nil
 }
 
 func (m *memoryTarget) Inspect(_ context.Context, table string) (Copy, error) {
@@ -240,16 +244,16 @@ func (m *memoryTarget) Sweep(_ context.Context, table string, rows Stale) error 
 	return nil
 }
 
-func tallyOf(rows []memoryRow, key []string) Tally {
+func tallyOf(rows []memoryRow, key []string, examples int) Tally {
 	found := Tally{Rows: int64(len(rows))}
-	for _, r := range rows[:min(len(rows), ExampleKeys)] {
+	for _, r := range rows[:min(len(rows), examples)] {
 		found.Keys = append(found.Keys, r.values(key))
 	}
 	return found
 }
 
 func (m *memoryTarget) Count(_ context.Context, table string, rows Stale, key []string) (Tally, error) {
-	return tallyOf(m.stale(table, rows), key), nil
+	return tallyOf(m.stale(table, rows), key, rows.ExampleKeys()), nil
 }
 
 func (m *memoryTarget) HasDependents(_ context.Context, table string) (bool, error) {
@@ -314,7 +318,7 @@ func (m sideTarget) CountUnseen(
 		return Tally{}, false, nil
 	}
 	unseen, _ := m.compare(s, rows)
-	return tallyOf(unseen, key), true, nil
+	return tallyOf(unseen, key, rows.ExampleKeys()), true, nil
 }
 
 func (m sideTarget) MergeSide(_ context.Context, s *State, _ *record.Table, shard Shard) error {

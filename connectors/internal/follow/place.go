@@ -19,7 +19,9 @@ func (e placer) place(ctx context.Context) error {
 	s := e.s
 	if s.Target != e.table || !e.isNamesake(s) {
 		heir := successor(e)
-		if err := runSteps(ctx, heir.recall, e.claim, e.checkConflict, heir.vacate, e.move); err != nil {
+		err := runSteps(ctx,
+			saver(e).inherit, heir.recall, e.claim, e.checkConflict, saver(e).followName, heir.vacate, e.move)
+		if err != nil {
 			return err
 		}
 		e.f.setTarget(s, e.table)
@@ -156,6 +158,13 @@ func (e placer) move(ctx context.Context) error {
 		return e.renameTable(ctx, s.Target, e.table)
 	}
 	e.noteUnfilled()
+	if !sharded && len(e.peers()) == 0 {
+		if err := saver(e).changeKept(ctx, func(string) error {
+			return f.gate.carry(ctx, s.Target, saver(e).carriedTo(e.table))
+		}); err != nil {
+			return err
+		}
+	}
 	if sharded && f.Truncate && (s.Target == e.table || f.Drop) && e.Partitions <= 1 {
 		if err := e.sweep(ctx, s, 0); err != nil {
 			return err
@@ -249,7 +258,10 @@ func (e placer) dropTable(ctx context.Context) error {
 		if mayDrop, err := saver(e).beforeLoss(ctx, s); !mayDrop || err != nil {
 			return err
 		}
-		if err := saver(e).changeKept(ctx, func(kept string) error { return f.target.DropTable(ctx, kept) }); err != nil {
+		// The table may have made way for its successor in an online migration.
+		if err := saver(e).changeKept(ctx, func(string) error {
+			return f.gate.carry(ctx, s.Target, saver(e).carriedTo(s.Target))
+		}); err != nil {
 			return err
 		}
 		err := e.change(ctx, "drop table "+s.Target, func() error { return f.target.DropTable(ctx, s.Target) })

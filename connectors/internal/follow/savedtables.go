@@ -43,6 +43,8 @@ type savedTables struct {
 	isOff   bool
 	// known has the tables by their names. It is nil until the notes are read.
 	known map[string]guard.SavedTable
+	// watched has the copies whose changes from the log the gate must note.
+	watched map[string]bool
 	// obstacles has the latest lasting errors, by table.
 	obstacles map[string]obstacle
 }
@@ -102,7 +104,17 @@ func (t *savedTables) load(ctx context.Context) error {
 		}
 	}
 	t.known = known
+	t.indexWatched()
 	return nil
+}
+
+func (t *savedTables) indexWatched() {
+	t.watched = map[string]bool{}
+	for _, table := range t.known {
+		if isWatched(table) {
+			t.watched[table.Copy] = true
+		}
+	}
 }
 
 // store writes the note of a table, or deletes it if exists is false.
@@ -123,6 +135,7 @@ func (t *savedTables) store(ctx context.Context, table guard.SavedTable, exists 
 	if exists {
 		t.known[table.Name] = table
 	}
+	t.indexWatched()
 	return nil
 }
 
@@ -172,15 +185,29 @@ func (t *savedTables) addOfShard(ctx context.Context, of savedFor, shard string,
 	})
 }
 
-// namesOf returns the saved tables of a copy.
-func (t *savedTables) namesOf(ctx context.Context, copyName string) (names []string, _ error) {
-	err := t.load(ctx)
-	for name, table := range t.known {
-		if table.Copy == copyName && !table.Whole {
-			names = append(names, name)
+// of returns the saved tables of a copy, in the order of their names. The notes must be loaded.
+func (t *savedTables) of(copyName string) (all []guard.SavedTable) {
+	for _, table := range t.known {
+		if table.Copy == copyName {
+			all = append(all, table)
 		}
 	}
-	return names, err
+	slices.SortFunc(all, func(a, b guard.SavedTable) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
+
+// edit changes the notes of a copy's saved tables.
+func (t *savedTables) edit(ctx context.Context, copyName string, change func(*guard.SavedTable)) error {
+	if err := t.load(ctx); err != nil {
+		return err
+	}
+	for _, table := range t.of(copyName) {
+		change(&table)
+		if err := t.store(ctx, table, true); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // addWhole notes a table to which an event has copied all rows.
@@ -275,6 +302,41 @@ func (t *savedTables) countAll(ctx context.Context) error {
 	return nil
 }
 
+// checkAll compares the notes of the counted tables with the target. A user may have dropped a
+// table, or restored the target to an earlier time.
+func (t *savedTables) checkAll(ctx context.Context) error {
+	for _, name := range slices.Sorted(maps.Keys(t.known)) {
+		if table := t.known[name]; !table.Uncounted && !table.Gone {
+			if err := t.check(ctx, table); err != nil {
+				return fmt.Errorf("cannot check the saved rows in table %s: %w", name, err)
+			}
+		}
+	}
+	return nil
+}
+
+func (t *savedTables) check(ctx context.Context, table guard.SavedTable) error {
+	exists, err := t.archive.HasTable(ctx, table.Name)
+	if err != nil {
+		return err
+	}
+	if !exists {
+		return t.discard(ctx, table.Name)
+	}
+	var kept Tally
+	keeps, err := t.archive.HasTable(ctx, t.f.keptName(table.Copy))
+	if err == nil && keeps && isWatched(table) && !table.Whole {
+		kept, err = t.f.target.Count(ctx, table.Name, Stale{Only: t.f.keptName(table.Copy)}, nil)
+		keeps = kept.Rows > 0
+	}
+	if err == nil {
+		err = t.f.gate.takeBaseline(ctx, &table)
+	}
+	table.Unkept = !keeps
+	t.f.afterCommit(func(ctx context.Context) error { return t.store(ctx, table, true) })
+	return err
+}
+
 // isFollowed reports whether one of the later tables belongs to another incident. An incident saves
 // each key once, so that one may replace a row that has returned, without saving it. It cannot
 // if both incidents concern different shards.
@@ -291,8 +353,14 @@ func (t *savedTables) count(ctx context.Context, table guard.SavedTable, keepsEq
 	if err := t.f.gate.releaseReplaced(ctx, table); err != nil {
 		return false, err
 	}
+	if table.Carried {
+		if err := t.f.gate.returnCarried(ctx, &table); err != nil {
+			return false, err
+		}
+		keepsEqual = table.Carried
+	}
 	saved, err := t.f.target.Inspect(ctx, table.Name)
-	if err == nil && saved.HasRows && !table.Whole && !keepsEqual {
+	if err == nil && saved.HasRows && !table.Whole && !table.Misfit && !keepsEqual {
 		saved, err = t.dropEqual(ctx, table, saved)
 	}
 	if err != nil {
@@ -303,6 +371,9 @@ func (t *savedTables) count(ctx context.Context, table guard.SavedTable, keepsEq
 	}
 	all, err := t.f.target.Count(ctx, table.Name, Stale{}, nil)
 	if err != nil {
+		return false, err
+	}
+	if err := t.f.gate.takeBaseline(ctx, &table); err != nil {
 		return false, err
 	}
 	table.Rows, table.Uncounted = all.Rows, false
@@ -317,7 +388,11 @@ func (t *savedTables) dropEqual(ctx context.Context, table guard.SavedTable, sav
 	if err != nil || !present.Exists || len(columnsBeyond(saved, present)) > 0 {
 		return saved, err
 	}
-	err = t.attempt(ctx, table.Name, func() error { return t.f.gate.dropPresent(ctx, table.Name, table) })
+	rows := Destination{Table: table.Name}
+	if table.UndoRule().Present {
+		rows = t.f.keysIn(table.Name, table.Copy)
+	}
+	err = t.attempt(ctx, table.Name, func() error { return t.archive.DropEqual(ctx, rows, table.Copy) })
 	if err != nil && !isLasting(ctx, err) {
 		return saved, err
 	}
@@ -326,7 +401,7 @@ func (t *savedTables) dropEqual(ctx context.Context, table guard.SavedTable, sav
 
 // discard drops a saved table, which may be that of an earlier connector.
 func (t *savedTables) discard(ctx context.Context, name string) error {
-	err := t.f.gate.dropIfExists(ctx, name)
+	err := t.f.gate.dropIfExists(ctx, name, t.f.changedName(name), t.f.baselineName(name))
 	if err == nil {
 		t.f.afterCommit(func(ctx context.Context) error { return t.store(ctx, guard.SavedTable{Name: name}, false) })
 	}

@@ -2,7 +2,6 @@ package follow
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -21,7 +20,8 @@ var (
 	simFollowUps = []func(*simulation){
 		(*simulation).addOrders, (*simulation).addOrders, (*simulation).migrate, (*simulation).replaceSink,
 		(*simulation).restartSink, (*simulation).restartLeader, (*simulation).restartLeader,
-		(*simulation).answer, (*simulation).answer, (*simulation).undo, (*simulation).reloadTable,
+		(*simulation).answer, (*simulation).answer, (*simulation).undo, (*simulation).undo,
+		(*simulation).renameCopy, (*simulation).reloadTable,
 	}
 )
 
@@ -111,7 +111,7 @@ func (s *simulation) emptyCopy() {
 	s.locked(func() {
 		s.note("%s loses its orders", t.name)
 		t.uncommitted, s.source.changes = nil, s.source.changes+1
-		t.oracle.excuse(func() { t.db.Tables[simOrders].Rows = nil })
+		t.oracle.excuse(func() { t.db.Tables[t.db.nameOf(simOrders)].Rows = nil })
 	})
 	s.supervisor.Tell(idOf(t, simOrders), control.Input{Doubted: time.Now(), RowsGone: true})
 }
@@ -162,8 +162,13 @@ func (s *simulation) replaceSink() {
 		}
 		s.note("%s gets a new connector", t.name)
 		s.drain(t)
+		earlier := t.savedTables()
 		t.connect()
 		s.source.openGapFor(t.sinkConnector.name)
+		if len(earlier) > 0 {
+			s.drain(t)
+			s.must(t.request(guard.Request{Adopt: earlier}))
+		}
 	})
 }
 
@@ -220,28 +225,6 @@ func (s *simulation) answer() {
 		t.oracle.acceptsAll = t.oracle.acceptsAll || !c.KeepsKeys
 	})
 	s.pass(5*time.Second, false)
-}
-
-// undo puts the rows of one saved table back.
-func (s *simulation) undo() {
-	s.locked(func() {
-		t := pick(s, s.targets)
-		s.drain(t)
-		t.countSaved()
-		all := slices.DeleteFunc(t.savedTables(), func(saved guard.SavedTable) bool { return saved.Uncounted })
-		if len(all) == 0 {
-			return
-		}
-		saved := pick(s, all)
-		var err error
-		t.oracle.excuse(func() { err = t.request(guard.Request{Undo: []guard.SavedTable{saved}}) })
-		s.note("user: undo %s in %s: %v", saved.Name, t.name, err)
-		s.source.changes++
-		table := strings.TrimPrefix(saved.Table, "shop.")
-		for key := range t.rowsOf(saved.Name, keyColumnOf(table)) {
-			t.oracle.accepted[rowID{table, key}] = true
-		}
-	})
 }
 
 func (s *simulation) reloadTable() { s.reload(pick(s, []string{simOrders, simCustomers})) }

@@ -213,7 +213,7 @@ func (t *simTarget) compare(table string, kept control.Kept) (c simComparison) {
 		return c
 	}
 	want, has := t.step.kind.expect(t.sim.source.simDatabase, table), t.rowsOf(table, keyColumnOf(table))
-	keptKeys := t.rowsOf(guard.KeptName(table), keyColumnOf(table))
+	keptKeys := t.rowsOf(guard.KeptName(t.db.nameOf(table)), keyColumnOf(table))
 	found := control.Difference{CopyRows: int64(len(has)), SourceRows: int64(len(want)), Summary: "differs"}
 	for _, key := range t.differingKeys(want, has) {
 		isExtra := want[key] == nil

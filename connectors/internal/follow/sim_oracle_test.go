@@ -60,7 +60,8 @@ func (o *oracle) noteRestore(d simDatabase) {
 func (o *oracle) lost() func(owedRow) bool {
 	places := map[string][]map[int64]memoryRow{}
 	for name := range o.target.db.Tables {
-		table, side, _ := strings.Cut(name, "__")
+		_, side, _ := strings.Cut(name, "__")
+		table := tableOf(name)
 		if side == "" || strings.HasPrefix(side, "saved_") || strings.HasPrefix(side, "old_") {
 			places[table] = append(places[table], o.target.rowsOf(name, keyColumnOf(table)))
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
@@ -71,6 +72,7 @@ type simTarget struct {
 	decoder                *convert.Decoder
 	queue                  []simMessage
 	oracle                 oracle
+	undos                  undoOracle
 
 	sinkConnector
 	task     simTask
@@ -95,6 +97,7 @@ func (t *simTarget) start() {
 		Connector: t.sinkConnector.name, Tasks: 1, Epoch: t.epoch, Notes: t.notes, Logger: slog.New(slog.DiscardHandler),
 		Config: map[string]string{
 			contract.PipelineKey: "p", "truncate.enabled": "true", "drop.enabled": strconv.FormatBool(t.dropsColumns),
+			tables.RenameEnabled: "true",
 		},
 	}
 	options := Options{Format: "${table}", Evolves: true}
@@ -165,6 +168,10 @@ func (t *simTarget) deliver(result kafka.Message, isUnbroken bool) {
 			table.changes++
 		}
 		t.call(func() error { return t.task.Put(t.sim.t.Context(), []record.Record{t.decode(m)}) })
+		if c, isChange := t.decode(m).Value.(*record.ChangeEvent); isLogged && isChange {
+			row := rowOf(&record.ChangeEvent{Table: c.Table, After: keyRow(c)})
+			t.noteLogged(rowID{c.Table.Name, row.number("id")})
+		}
 	}
 }
 
@@ -237,6 +244,7 @@ func (t *simTarget) savedTables() (all []guard.SavedTable) {
 func (t *simTarget) countSaved() {
 	if slices.ContainsFunc(t.savedTables(), func(s guard.SavedTable) bool { return s.Uncounted }) {
 		t.sim.must(t.request(guard.Request{Count: true}))
+		t.noteCounted()
 	}
 }
 
@@ -270,7 +278,7 @@ func (t *simTarget) report() map[string]control.TableFacts {
 // rowsOf returns the rows of a table by their keys, without the sink's own columns.
 func (t *simTarget) rowsOf(name, keyColumn string) map[int64]memoryRow {
 	rows := map[int64]memoryRow{}
-	if table := t.db.Tables[name]; table != nil {
+	if table := t.db.Tables[t.db.nameOf(name)]; table != nil {
 		for _, row := range table.Rows {
 			row = maps.Clone(row)
 			delete(row, StampColumn)

@@ -32,7 +32,7 @@ const (
 )
 
 // simFaults removes parts of the product.
-type simFaults struct{ lacksGate, forgetsDoubts bool }
+type simFaults struct{ lacksGate, forgetsDoubts, forgetsChanges bool }
 
 // simulation is one history of a pipeline. Only its main goroutine draws random numbers.
 type simulation struct {
@@ -142,6 +142,7 @@ func (s *simulation) setUp() {
 			db: &memoryTarget{Tables: map[string]*memoryTable{}}, hasSides: s.IntN(2) == 0, dropsColumns: s.IntN(2) == 0,
 		}
 		t.oracle = oracle{target: t, accepted: map[rowID]bool{}, unnoticed: map[rowID]bool{}}
+		t.undos = newUndoOracle()
 		t.decoder, err = convert.NewDecoder(convert.Config{})
 		s.must(err)
 		t.connect()
@@ -190,6 +191,11 @@ func (s *simulation) run() {
 		s.wait(6 * time.Second)
 	}
 	s.recover()
+	if s.IntN(2) == 0 { // most users look at the saved rows after the recovery
+		pick(s, []func(){s.renameCopy, s.replaceSink, s.restartSink, s.migrate})()
+		s.undo()
+		s.recover()
+	}
 	if s.hasUnnoticed() {
 		s.pass(2*simEvery, false)
 		s.recover()
@@ -245,7 +251,7 @@ func TestSimulation(t *testing.T) {
 	})
 	for _, state := range []string{
 		"repairing ", "reloading ", "needs-confirmation deletes-much", "needs-confirmation unproven",
-		"needs-confirmation displaced",
+		"needs-confirmation displaced", "put back", "left out",
 	} {
 		if _, ok := seen.Load(state); !ok && *simSeeds >= 150 {
 			t.Errorf("no copy has been %q", state)
@@ -256,8 +262,9 @@ func TestSimulation(t *testing.T) {
 func TestSimulationNeedsGateAndDoubts(t *testing.T) {
 	t.Parallel()
 	for violation, faults := range map[string]simFaults{
-		"a row is lost":             {lacksGate: true},
-		"a wrong copy is streaming": {forgetsDoubts: true},
+		"a row is lost":                   {lacksGate: true},
+		"a wrong copy is streaming":       {forgetsDoubts: true},
+		"an undo replaces a newer change": {forgetsChanges: true},
 	} {
 		seed := uint64(1)
 		for seed <= 2000 && simulate(t, seed, faults).violation != violation {

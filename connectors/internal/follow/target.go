@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -46,8 +47,8 @@ type Target interface {
 	Count(ctx context.Context, table string, rows Stale, key []string) (Tally, error)
 }
 
-// ExampleKeys is the largest number of keys in a Tally.
-const ExampleKeys = 3
+// exampleKeys is the usual number of keys in a Tally.
+const exampleKeys = 3
 
 // Tally is a number of rows, with the keys of some as text.
 type Tally struct {
@@ -121,4 +122,9 @@ type Stale struct {
 	Except string
 	// If the field Only names such a table, no other keys than its own are stale.
 	Only string
+	// Examples is the largest number of keys that Count returns, unless it is 0.
+	Examples int
 }
+
+// ExampleKeys returns the largest number of keys in the Tally of these rows.
+func (s Stale) ExampleKeys() int { return cmp.Or(s.Examples, exampleKeys) }

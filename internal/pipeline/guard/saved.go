@@ -43,6 +43,21 @@ type SavedTable struct {
 	// Whole marks the rows of a source's table that another one has replaced. They stay as they are,
 	// and do not expire.
 	Whole bool `json:"whole,omitempty"`
+	// Carried marks kept rows that return to their copy by themselves, after its swap or change of
+	// key.
+	Carried bool `json:"carried,omitempty"`
+	// HasBaseline means that the table BaselineName is complete. It may be missing if it has no
+	// rows.
+	HasBaseline bool `json:"baseline,omitempty"`
+	// Misfit means that the rows cannot have the copy's present key.
+	Misfit bool `json:"misfit,omitempty"`
+	// Dropped lists the columns that the source has dropped since, each after a comma.
+	Dropped string `json:"dropped,omitempty"`
+	// Unkept means that the copy keeps none of the rows, so that an earlier undo no longer counts.
+	Unkept bool `json:"unkept,omitempty"`
+	// Gone means that the target lacks a table which the sink should have adopted.
+	Gone bool       `json:"gone,omitempty"`
+	Undo UndoResult `json:"undo,omitzero"`
 }
 
 // IncidentID returns the short name under which users see an incident of a Mark.
@@ -58,10 +73,15 @@ func ReadSavedNote(name string, value []byte) (table SavedTable, ok bool) {
 
 // Request is work for a sink on its saved rows. All its parts can be repeated.
 type Request struct {
-	// ID identifies the Result. It is empty for Count and Proven.
+	// ID identifies the Result. It is empty for Proven, and for the worker's own requests.
 	ID string `json:"id,omitempty"`
 	// Count updates the tables that are Uncounted.
 	Count bool `json:"count,omitempty"`
+	// Check is Count, and also looks whether the target still has the other tables and their kept
+	// rows.
+	Check bool `json:"check,omitempty"`
+	// Adopt has the tables of the target's earlier connectors.
+	Adopt []SavedTable `json:"adopt,omitempty"`
 	// Undo puts the rows of these tables back in this order, and notes them as kept.
 	Undo []SavedTable `json:"undo,omitempty"`
 	// Discard drops these tables.
