@@ -27,6 +27,8 @@ type VerifySettings struct {
 const (
 	ProofEqual     = "equal"
 	ProofDifferent = "different"
+	// ProofKept means that the copy is equal apart from its KeptRows.
+	ProofKept = "kept"
 	// ProofPartial means that the compared part is equal.
 	ProofPartial = "partial"
 	ProofUnknown = "unknown"
@@ -39,14 +41,14 @@ type TableProof struct {
 	Sink   string `json:"sink"`
 	// Table is the name at the source, as schema.name.
 	Table  string `json:"table"`
-	Result string `json:"result" enum:"equal,different,partial,unknown"`
+	Result string `json:"result" enum:"equal,kept,different,partial,unknown"`
 	// AsOfUnixMS is the start of the comparison, and EqualUnixMS that of the latest one with the result equal.
 	AsOfUnixMS  int64 `json:"as_of_unix_ms"`
 	EqualUnixMS int64 `json:"equal_unix_ms,omitempty"`
 	Rows        int64 `json:"rows"`
 	// Node is the id of the node that has read the rows.
 	Node string `json:"node,omitempty"`
-	// Reason explains any result other than equal. It contains no keys.
+	// Reason explains any result other than equal and kept. It contains no keys.
 	Reason string `json:"reason,omitempty"`
 	// Keys describe the first rows that differ, such as "changed id=7 (total)".
 	Keys []string `json:"keys,omitempty"`
@@ -66,6 +68,15 @@ type TableProof struct {
 	// preparation of a cut-over. WholeBecause says why a cut-over has compared the whole table.
 	OnlyChanges  bool   `json:"only_changes,omitempty"`
 	WholeBecause string `json:"whole_because,omitempty"`
+}
+
+// Shown returns the proof as users get it. Kept rows need no repair, so a comparison has the result
+// equal for them, but such a copy does not equal its source.
+func (p TableProof) Shown() TableProof {
+	if p.Result == ProofEqual && p.KeptRows > 0 {
+		p.Result, p.EqualUnixMS = ProofKept, 0
+	}
+	return p
 }
 
 // RecentCheck is the state of the checks of a table's recently changed keys. The table's TableProof
@@ -109,7 +120,8 @@ type Check struct {
 	Done bool   `json:"done"`
 	// Step describes the present work.
 	Step string `json:"step,omitempty"`
-	// Error is empty only if everything was compared and is equal, and a requested cut-over has succeeded.
+	// Error is empty only if everything was compared and is equal or kept, and a requested cut-over
+	// has succeeded.
 	Error   string         `json:"error,omitempty"`
 	Tables  []TableProof   `json:"tables"`
 	Objects []SchemaObject `json:"objects,omitempty"`

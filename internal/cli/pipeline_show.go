@@ -277,6 +277,9 @@ func resultName(result string) string {
 	if result == api.ProofUnknown {
 		return "not compared"
 	}
+	if result == api.ProofKept {
+		return "equal except for kept rows"
+	}
 	return result
 }
 
@@ -304,6 +307,9 @@ func lastVerified(proof *api.TableProof) string {
 	asOf := " as of " + time.UnixMilli(proof.AsOfUnixMS).Format(time.DateTime)
 	if len(proof.Excluded) > 0 && proof.Result != api.ProofDifferent {
 		asOf += ", without columns " + strings.Join(proof.Excluded, ", ")
+	}
+	if proof.Result == api.ProofKept {
+		return saying("equal apart from %d kept or expired rows", proof.KeptRows) + asOf
 	}
 	if proof.KeptRows > 0 {
 		asOf += saying(", apart from %d kept or expired rows", proof.KeptRows)

@@ -234,7 +234,7 @@ func (r *checkRun) compareAll(ctx context.Context, pairs []*pair) (err error) {
 				Reason: "the source has dropped or renamed the table meanwhile, or the check was stopped",
 			}
 		}
-		r.out.Tables = append(r.out.Tables, proof)
+		r.out.Tables = append(r.out.Tables, proof.Shown())
 		if r.in.Prepare && results[p.id].holds() {
 			counts.add(p.id, api.ProofEqual)
 		} else if !r.omits(p.id.table) && !errors.Is(p.err, errNoTables) && !p.sink.AsTarget().Log {

@@ -255,10 +255,23 @@ func (s *Service) Proofs(pipeline string) (list []api.TableProof) {
 	defer s.mu.Unlock()
 	for _, e := range s.entries[pipeline] {
 		if e.Pipeline == pipeline && e.Proof.Result != "" {
-			list = append(list, e.Proof)
+			list = append(list, e.Proof.Shown())
 		}
 	}
 	return list
+}
+
+// NoteKept adds rows that an undo has put back to the latest results of a sink's table. Its next
+// comparison may be far off.
+func (s *Service) NoteKept(pipeline, sink, table string, rows int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, e := range s.entries[pipeline] {
+		if id.sink == sink && id.table == table && e.Proof.KeptRows < rows {
+			e.Proof.KeptRows = rows
+			s.store(pipeline, id, e)
+		}
+	}
 }
 
 // guard logs a panic and returns it as an error, so that it does not end the node (I9).
