@@ -2,6 +2,7 @@ package cli
 
 import (
 	"io"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -19,7 +20,8 @@ func pipelineUndoCommand(c *client) *cobra.Command {
 	const short = "Put the rows that an incident has deleted or overwritten back into the copies"
 	cmd := &cobra.Command{
 		Use: "undo PIPELINE [TABLE...]", Short: short, Args: cobra.MinimumNArgs(1),
-		Long: short + ". The copies then keep these rows, until the source's log changes them or you reload the table. " +
+		Long: short + ". An undo replaces no newer change, and names the rows that it leaves out. " +
+			"The copies keep the other rows, until the source's log changes them or you reload the table. " +
 			"millrace pipeline status lists the saved rows with their incidents.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			in.Tables = args[1:]
@@ -27,18 +29,70 @@ func pipelineUndoCommand(c *client) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.show(cmd, done, func(w io.Writer) {
-				say(w, "TABLE\tTARGET\tROWS\tFROM\n")
-				for _, saved := range done.SavedRows {
-					say(w, "%s\t%s\t%s\t%s\n", saved.Table, saved.Target, humanize.Comma(saved.Rows), saved.SavedIn)
-				}
-				say(w, "these rows are back, and the copies keep them; the source is unchanged\n")
-			})
+			if in.Discard {
+				return c.show(cmd, done, func(w io.Writer) { showDiscarded(w, done.SavedRows) })
+			}
+			return c.show(cmd, done, func(w io.Writer) { showUndone(w, done.SavedRows) })
 		},
 	}
 	cmd.Flags().StringVar(&in.Incident, "incident", "", "The incident. It is necessary if there are several.")
 	cmd.Flags().StringVar(&in.Target, "target", "", "Only the copies in the target with this name.")
+	cmd.Flags().BoolVar(&in.Discard, "discard", false,
+		"Drop the saved rows for good instead. Without --incident, drop those of all incidents.")
 	return cmd
+}
+
+func showDiscarded(w io.Writer, all []api.SavedRows) {
+	for _, saved := range all {
+		say(w, "%s: dropped %s, with saved rows of %s: %s\n", saved.Target, saved.SavedIn, saved.Table,
+			humanize.Comma(saved.Rows))
+	}
+}
+
+func showUndone(w io.Writer, all []api.SavedRows) {
+	var total int64
+	say(w, "TABLE\tTARGET\tPUT BACK\tLEFT OUT\tFROM\n")
+	for _, saved := range all {
+		left := min(saved.Rows, saved.NewerRows+saved.RefusedRows)
+		if saved.NoUndo != "" {
+			left = saved.Rows
+		}
+		total += saved.Rows - left
+		say(w, "%s\t%s\t%s\t%s\t%s\n", saved.Table, saved.Target, humanize.Comma(saved.Rows-left),
+			humanize.Comma(left), saved.SavedIn)
+	}
+	for _, saved := range all {
+		if text := describeLeftOut(saved); text != "" {
+			say(w, "%s: %s: %s\n", saved.Target, saved.Table, text)
+		}
+	}
+	if total == 0 {
+		say(w, "no row is back; the rows stay saved\n")
+		return
+	}
+	say(w, "the copies keep the rows that are back; the source is unchanged\n")
+}
+
+// describeLeftOut says which rows an undo has not put back, or returns "".
+func describeLeftOut(saved api.SavedRows) string {
+	if saved.NoUndo != "" {
+		return "undo is refused, because " + saved.NoUndo
+	}
+	var causes []string
+	if saved.NewerRows > 0 {
+		causes = append(causes, humanize.Comma(saved.NewerRows)+" with a newer change")
+	}
+	if saved.RefusedRows > 0 {
+		causes = append(causes, humanize.Comma(saved.RefusedRows)+" that an index or a constraint of the copy refuses")
+	}
+	if len(causes) == 0 {
+		return ""
+	}
+	text := "rows left out: " + strings.Join(causes, ", ")
+	if saved.LeftOutKeys != "" {
+		text += " (first keys: " + saved.LeftOutKeys + ")"
+	}
+	return text
 }
 
 // showSavedRows prints the latest tables with saved rows.
@@ -63,6 +117,9 @@ func showSavedRows(w io.Writer, pipeline string, all []api.SavedRows) {
 		}
 		if saved.ExpiresUnixMS > 0 {
 			say(w, ", until %s", time.UnixMilli(saved.ExpiresUnixMS).Format(time.DateOnly))
+		}
+		if text := describeLeftOut(saved); text != "" {
+			say(w, "; %s", text)
 		}
 		say(w, "\n")
 	}

@@ -36,6 +36,7 @@ func (n *node) setUpComparisons() func(context.Context) {
 		AskSink:      pipelines.Operations.AskSink,
 	})
 	h.Comparer, pipelines.Live.Proofs = n.compare, s.Proofs
+	pipelines.Live.NoteKept = s.NoteKept
 	pipelines.Planner.TakesTransactions, pipelines.Planner.IsDeterministic = n.takesTransactions, n.isDeterministic
 	pipelines.Leader.SweepRates = config.SweepRates(n.v)
 	pipelines.Leader.Correct = func(ctx context.Context, name string) error {

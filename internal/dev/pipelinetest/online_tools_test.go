@@ -29,7 +29,7 @@ type toolRun struct {
 const toolRows = 600
 
 // expectedCopies includes the rows that a reload has saved.
-var expectedCopies = regexp.MustCompile(`^public\.(users|orders)(__saved_\w+)?$|millrace`)
+var expectedCopies = regexp.MustCompile(`^public\.(users|orders)(__(saved|work)_\w+)?$|millrace`)
 
 func newToolRun(t *testing.T, source *database) *toolRun {
 	r := &toolRun{node: startNode(t), source: source, target: newTarget(t, "postgres", source)}

@@ -2,9 +2,16 @@ package pipelinetest
 
 import (
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
@@ -45,12 +52,16 @@ func (r undoRun) edit(keys string) {
 
 func (r undoRun) applyAgain() (plan string) {
 	r.t.Helper()
+	return r.apply(r.file())
+}
+
+func (r undoRun) file() string {
 	var targets []string
 	for _, tg := range r.targets {
 		targets = append(targets, fmt.Sprintf("{name: %s, url: %q}", tg.kind, tg.url))
 	}
-	return r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], targets: [%s], %s}",
-		r.source.url(), strings.Join(targets, ", "), r.keys))
+	return fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], targets: [%s], %s}",
+		r.source.url(), strings.Join(targets, ", "), r.keys)
 }
 
 func (r undoRun) insert(first, last int, state string) {
@@ -158,13 +169,126 @@ func (r undoRun) reuseKeys() {
 	if out, err := r.pipeline("wait", "copy", "--timeout", "20s").CombinedOutput(); err == nil {
 		r.t.Fatalf("new rows have ended the question: %s\n%s", out, r.status())
 	}
-	r.command("undo", "copy")
-	r.requireStates("undone", map[string]int{"paid": 200})
+	r.requireUndo("100 with a newer change", "no row is back")
+	r.requireStates("undone", map[string]int{"paid": 100, "new": 100})
+}
+
+// requireUndo runs an undo, whose output must have some texts.
+func (r undoRun) requireUndo(texts ...string) {
+	r.t.Helper()
+	out := string(output(r.t, r.pipeline("undo", "copy")))
+	for _, text := range texts {
+		if !strings.Contains(out, text) {
+			r.t.Fatalf("the undo does not say %q:\n%s", text, out)
+		}
+	}
+}
+
+// undoAfterChanges renames the table, and changes saved keys before and between two undos.
+func (r undoRun) undoAfterChanges() {
+	saved := r.restoreLastNight()
+	r.write("UPDATE orders SET state = 'sent' WHERE id = 1", "DELETE FROM orders WHERE id = 2",
+		"ALTER TABLE orders RENAME TO sales", "INSERT INTO sales VALUES (181, 'new'), (182, 'new')",
+		"DELETE FROM sales WHERE id = 182", "ALTER TABLE sales RENAME TO orders")
+	r.wait("copy")
+	r.Kill()
+	r.start()
+	r.wait("copy")
+	r.requireUndo("4 with a newer change", "182")
+	r.requireStates("undone", map[string]int{"paid": 196, "sent": 1, "new": 1})
+	if proof := r.parsedStatus().Tables[0].Proof; proof != nil && proof.Result == api.ProofEqual {
+		r.t.Errorf("the status calls a copy with kept rows equal: %+v", proof)
+	}
+	if out := string(output(r.t, r.pipeline("verify", "copy"))); !strings.Contains(out, "0 of ") {
+		r.t.Errorf("verify calls a copy with kept rows equal:\n%s", out)
+	}
+
+	r.write("UPDATE orders SET state = 'sent' WHERE id = 3")
+	r.wait("copy")
+	r.command("undo", "copy", "--incident", saved[0].Incident)
+	r.requireStates("undone again", map[string]int{"paid": 195, "sent": 2, "new": 1})
+	r.awaitStatus("copy", "5 with a newer change")
+}
+
+// meetUniqueIndex has lost users who sign up again, before and after the undo.
+func (r undoRun) meetUniqueIndex() {
+	r.write("CREATE TABLE users (id int PRIMARY KEY, email varchar(9))",
+		"INSERT INTO users SELECT id, 'u' || id FROM orders")
+	r.wait("copy")
+	for _, tg := range r.targets {
+		if a, isMongo := tg.analyst.(mongoAnalyst); isMongo {
+			ignoresCase := options.Index().SetUnique(true).SetCollation(&options.Collation{Locale: "en", Strength: 2})
+			index := mongo.IndexModel{Keys: bson.M{"email": 1}, Options: ignoresCase}
+			_, err := a.db.Collection("users").Indexes().CreateOne(r.t.Context(), index)
+			check(r.t, err)
+		} else {
+			execute(r.t, tg.sql.db, "CREATE UNIQUE INDEX by_email ON users ((lower(email)))")
+		}
+	}
+	r.loseLog("DELETE FROM users WHERE id > 180")
+	r.awaitSaved(20)
+	r.write("INSERT INTO users VALUES (501, 'U181')")
+	r.wait("copy")
+	r.requireUndo("1 that an index", `"181"`)
+	r.write("INSERT INTO users VALUES (502, 'U190'), (503, 'new')")
+	r.wait("copy")
+	for _, s := range r.awaitSaved(1) {
+		tg := r.targets[slices.IndexFunc(r.targets, func(tg target) bool { return tg.kind == s.Target })]
+		if users := tg.read([]string{"users"})["users"].rows; len(users) != 201 {
+			r.t.Errorf("%s has %d users, want 201", tg.kind, len(users))
+		}
+		if tg.sql != nil {
+			requireTexts(r.t, "displaced", tg.sql.texts(r.t, "SELECT id FROM "+s.SavedIn), "190")
+		}
+	}
+}
+
+// refuseBehindSum can neither keep nor put back orders that the totals would lack.
+func (r undoRun) refuseBehindSum() {
+	r.edit("steps: [{sum: {table: orders, by: [state], into: totals}}]")
+	r.loseLog("DELETE FROM orders WHERE id > 100")
+	r.awaitStatus("copy", "100 extra", "A sum cannot include kept rows")
+	if out, err := r.pipeline("keep", "copy").CombinedOutput(); err == nil {
+		r.t.Fatalf("keep succeeds: %s", out)
+	}
+	r.await("the confirmed repair", func() bool {
+		_ = r.pipeline("confirm", "copy").Run() // the totals may ask later
+		return r.pipeline("wait", "copy", "--timeout", "5s").Run() == nil
+	})
+	saved := r.parsedStatus().SavedRows
+	out := output(r.t, r.pipeline("undo", "copy", "--incident", saved[0].Incident))
+	if !strings.Contains(string(out), "undo is refused, because the table is part of a sum") {
+		r.t.Errorf("the undo says:\n%s", out)
+	}
+	r.requireStates("refused", map[string]int{"paid": 100})
+}
+
+// followRoute gives a copy with kept and saved rows another name by an edit.
+func (r undoRun) followRoute() {
+	r.restoreLastNight()
+	r.requireUndo()
+	r.edit("routes: [{from: orders, to: sales}]")
+	awaitRows(r.t, r.targets[0].sql, "SELECT state, count(*) FROM sales GROUP BY state", "paid 200")
+}
+
+// requireRefusedEdit applies further keys that would hide values of some rows.
+func (r undoRun) requireRefusedEdit(keys, rows string) {
+	r.t.Helper()
+	r.keys = keys
+	file := filepath.Join(r.t.TempDir(), "copy.yaml")
+	check(r.t, os.WriteFile(file, []byte(r.file()), 0o600))
+	out, err := exec.Command(bin, "apply", "-f", file, "--url", r.REST).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "which its "+rows+" rows") {
+		r.t.Fatalf("the edit is not refused for the %s rows: %v\n%s", rows, err, out)
+	}
 }
 
 func (r undoRun) maskSavedRows() {
+	const mask = `steps: [{mapping: 'row.without("state")', tables: [orders]}]`
 	r.restoreLastNight()
-	r.edit(`steps: [{mapping: 'row.without("state")', tables: [orders]}]`)
+	r.requireRefusedEdit(mask, "saved")
+	r.command("undo", "copy", "--discard")
+	r.edit(mask)
 	r.awaitDropped()
 }
 
@@ -251,11 +375,11 @@ func (r undoRun) removeApprovedColumn() {
 	r.edit("on_new: hold")
 	r.command("undo", "copy")
 	r.requireStates("after a list with all columns", map[string]int{"paid": 200})
-	r.keys = "on_new: hold, approved: {public.orders: [id]}"
-	if plan := r.applyAgain(); !strings.Contains(plan, "will drop its saved rows") {
-		r.t.Errorf("the plan does not name the saved rows:\n%s", plan)
-	}
-	r.awaitDropped()
+	const shorter = "on_new: hold, approved: {public.orders: [id]}"
+	r.requireRefusedEdit(shorter, "saved")
+	r.awaitStatus("copy", "A user has kept rows")
+	r.command("undo", "copy", "--discard")
+	r.requireRefusedEdit(shorter, "kept")
 }
 
 // restoreAfterDeployment has a new version of a function that gives the same rows.
@@ -274,9 +398,18 @@ def handle(change):
 	r.awaitStatus("copy", "another version of a function")
 	r.command("confirm", "copy")
 	r.wait("copy")
-	r.awaitSaved(30)
-	r.command("undo", "copy")
-	r.requireStates("undone", map[string]int{"paid": 200})
+	saved := r.awaitSaved(30)
+
+	changing := strings.Replace(handler, "    return change", `    if change.row["id"] == 50:
+        change.row["state"] = "gold"
+    return change`, 1)
+	r.deployPythonText("f", changing, "3")
+	r.await("the repair through the new version", func() bool {
+		r.command("verify", "copy", "--repair")
+		return len(r.parsedStatus().SavedRows) == 2
+	})
+	r.command("undo", "copy", "--incident", saved[0].Incident)
+	r.requireStates("undone", map[string]int{"paid": 199, "gold": 1})
 }
 
 // refuseWrites makes the target read-only. None of its tables may be shown as streaming then.
@@ -315,6 +448,11 @@ func TestUndo(t *testing.T) {
 		"one-target":  {"postgres", all[:1], undoRun.undoAndGoOn},
 		"all-targets": {"mysql", all, undoRun.undoAndGoOn},
 		"reused-keys": {"postgres", all, undoRun.reuseKeys},
+		"newer":       {"postgres", all[:1], undoRun.undoAfterChanges},
+		"newer-all":   {"mysql", all, undoRun.undoAfterChanges},
+		"unique":      {"postgres", []string{"postgres", "mysql", "mongodb"}, undoRun.meetUniqueIndex},
+		"sum":         {"postgres", all[:1], undoRun.refuseBehindSum},
+		"route":       {"postgres", all[:1], undoRun.followRoute},
 		"mask":        {"postgres", all, undoRun.maskSavedRows},
 		"mask-asked":  {"postgres", all[:1], undoRun.maskDuringQuestion},
 		"keep-join":   {"postgres", all, undoRun.keepBehindJoin},

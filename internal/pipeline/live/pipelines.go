@@ -21,6 +21,9 @@ import (
 type Pipelines struct {
 	// Proofs returns the latest comparisons of a pipeline's tables. It is optional, and set before the first request.
 	Proofs func(pipeline string) []api.TableProof
+	// NoteKept tells the results of a sink's table that it keeps rows now. It is set together with
+	// Proofs.
+	NoteKept func(pipeline, sink, table string, rows int64)
 	// Fleet has the supervisors while this node leads.
 	Fleet supervisor.Fleet
 

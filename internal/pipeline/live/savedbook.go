@@ -11,7 +11,9 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
@@ -50,11 +52,21 @@ func (e SavedEntry) Expires(p *stored.Pipeline) time.Time {
 	return time.UnixMilli(e.BeganUnixMS).Add(savedRowsAge(p))
 }
 
+// IsInUse reports whether a running reload of a sink may rely on the table, so that it must stay.
+func (e SavedEntry) IsInUse(o status.Observation, sink stored.Member) bool {
+	return e.Uncounted && e.Sink == sink.Name && !o.StreamsAll(sink, []string{definition.Literal(e.Table)})
+}
+
 // Describe returns the entry as the status shows it.
 func (e SavedEntry) Describe(p *stored.Pipeline) api.SavedRows {
 	out := api.SavedRows{
 		Incident: e.Incident, Target: e.Target, Table: e.Table, Copy: e.Copy, SavedIn: e.Name, Rows: e.Rows,
-		Counting: e.Uncounted, BeganUnixMS: e.BeganUnixMS, UndoneUnixMS: e.UndoneUnixMS,
+		Counting: e.Uncounted, BeganUnixMS: e.BeganUnixMS,
+		NewerRows: e.Undo.Newer, RefusedRows: e.Undo.Refused, LeftOutKeys: e.Undo.Keys,
+		NoUndo: status.NoUndo(p, e.Target, e.Table),
+	}
+	if !e.Unkept {
+		out.UndoneUnixMS = e.UndoneUnixMS
 	}
 	if at := e.Expires(p); !at.IsZero() {
 		out.ExpiresUnixMS = at.UnixMilli()

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/live"
+	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -40,6 +41,9 @@ func (s *Operator) Confirm(ctx context.Context, name string, in api.Confirmation
 	return out, s.live.Request(ctx, name, control.Request(in.Action),
 		func(copies *control.Pipeline) ([]control.ID, error) {
 			ids, err := chooseAsking(copies, name, in)
+			if err == nil && in.Action == string(control.Keep) {
+				err = checkKeep(p, copies, ids)
+			}
 			for _, id := range ids {
 				out.Copies = append(out.Copies, api.ConfirmedCopy{
 					Source: id.Source, Target: id.Target, Table: cmp.Or(id.Table, "*"), Difference: copies.Copy(id).Found.Summary,
@@ -47,6 +51,18 @@ func (s *Operator) Confirm(ctx context.Context, name string, in api.Confirmation
 			}
 			return ids, err
 		})
+}
+
+// checkKeep refuses to keep rows that a sum cannot include.
+func checkKeep(p *stored.Pipeline, copies *control.Pipeline, ids []control.ID) error {
+	for _, id := range ids {
+		if status.RefusesKeep(p, id, copies.Copy(id)) {
+			return fault.New(fault.Conflict, "The target %q cannot keep rows of table %s: the table belongs to a sum, "+
+				"whose totals would disagree with the copies. Insert the rows at the source, or confirm, which saves "+
+				"them. To keep the rows of other copies, name their tables or their target", id.Target, id.Table)
+		}
+	}
+	return nil
 }
 
 // chooseAsking returns the copies that a confirmation is for.

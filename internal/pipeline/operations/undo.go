@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
@@ -18,14 +19,20 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/pipeline/incidents"
 	"github.com/millrace/millrace/internal/pipeline/live"
+	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/pipeline/supervisor"
 )
 
-// requestResend repeats a request for saved rows, which a restarted sink has lost.
-const requestResend = 2 * time.Second
+const (
+	// requestResend repeats a request for saved rows, which a restarted sink has lost.
+	requestResend = 2 * time.Second
+	// refreshTime limits the wait for the sinks' counts before an undo.
+	refreshTime = 10 * time.Second
+)
 
-// Undo puts the saved rows of an incident back into their copies, and returns when they are there.
+// Undo puts the saved rows of an incident back into their copies, or discards them. It returns when
+// the sinks have finished.
 func (s *Operator) Undo(ctx context.Context, name string, in api.IncidentUndoRequest) (*api.Undone, error) {
 	p, err := s.live.Get(name)
 	if err != nil {
@@ -38,6 +45,7 @@ func (s *Operator) Undo(ctx context.Context, name string, in api.IncidentUndoReq
 	if err != nil {
 		return nil, err
 	}
+	s.refreshSaved(ctx, p, in.Target)
 	book := s.live.SavedBookOf(name)
 	chosen, err := chooseSaved(p, book.List(), in)
 	if err != nil {
@@ -45,39 +53,107 @@ func (s *Operator) Undo(ctx context.Context, name string, in api.IncidentUndoReq
 	}
 	out := &api.Undone{}
 	for _, sink := range p.With(api.RoleTarget) {
-		var request guard.Request
-		for _, e := range slices.Backward(chosen) { // the oldest version of a row comes last, and so stays
-			if e.Target == sink.Part {
-				request.Undo = append(request.Undo, e.SavedTable)
-			}
+		own := slices.DeleteFunc(slices.Clone(chosen), func(e live.SavedEntry) bool { return e.Target != sink.Part })
+		if in.Discard {
+			err = s.discard(ctx, p, sink, own)
+		} else {
+			own, err = s.undoIn(ctx, sup, p, sink, own)
 		}
-		if len(request.Undo) == 0 {
-			continue
-		}
-		if err := s.AskSinkOf(ctx, p, sink, request); err != nil {
+		if err != nil {
 			return nil, err
 		}
-		now := time.Now()
-		isUndone := func(e live.SavedEntry) bool {
-			return e.Target == sink.Part && slices.ContainsFunc(chosen, func(c live.SavedEntry) bool {
-				return c.Key() == e.Key()
-			})
-		}
-		for _, e := range book.Change(isUndone, func(e *live.SavedEntry) { e.UndoneUnixMS = now.UnixMilli() }) {
+		for _, e := range own {
 			out.SavedRows = append(out.SavedRows, e.Describe(p))
-			s.noteUndo(sup, p, e, now)
 		}
 	}
 	slices.SortFunc(out.SavedRows, func(a, b api.SavedRows) int { return cmp.Compare(a.SavedIn, b.SavedIn) })
 	return out, nil
 }
 
+// refreshSaved has the sinks count their saved rows. The book may lack a table that a sink has just
+// written. A sink that does not answer fails the later request, if that concerns it.
+func (s *Operator) refreshSaved(ctx context.Context, p *stored.Pipeline, target string) {
+	ctx, cancel := context.WithTimeout(ctx, refreshTime)
+	defer cancel()
+	var sinks sync.WaitGroup
+	for _, sink := range p.With(api.RoleTarget) {
+		if can := sink.AsTarget(); !can.Events && !can.Log && cmp.Or(target, sink.Part) == sink.Part {
+			sinks.Go(func() { _ = s.AskSinkOf(ctx, p, sink, guard.Request{Check: true}) })
+		}
+	}
+	sinks.Wait()
+}
+
+// discard drops saved tables of a sink.
+func (s *Operator) discard(ctx context.Context, p *stored.Pipeline, sink stored.Member, all []live.SavedEntry) error {
+	var request guard.Request
+	for _, e := range all {
+		if e.IsInUse(s.live.Observe(p), sink) {
+			return fault.New(fault.Conflict, "A reload relies on table %s; try again when it has ended", e.Name)
+		}
+		request.Discard = append(request.Discard, e.Name)
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	if err := s.AskSinkOf(ctx, p, sink, request); err != nil {
+		return err
+	}
+	s.live.SavedBookOf(p.Spec.Name).Remove(isAmong(all))
+	return nil
+}
+
+func isAmong(all []live.SavedEntry) func(live.SavedEntry) bool {
+	return func(e live.SavedEntry) bool {
+		return slices.ContainsFunc(all, func(other live.SavedEntry) bool { return other.Key() == e.Key() })
+	}
+}
+
+// undoIn puts back the saved rows of one sink, and returns their entries with the results.
+func (s *Operator) undoIn(
+	ctx context.Context, sup *supervisor.Supervisor, p *stored.Pipeline, sink stored.Member, all []live.SavedEntry,
+) ([]live.SavedEntry, error) {
+	var request guard.Request
+	var allowed, refused []live.SavedEntry
+	for _, e := range slices.Backward(all) { // the oldest version of a row comes last, and so stays
+		if status.NoUndo(p, e.Target, e.Table) != "" {
+			refused = append(refused, e)
+			continue
+		}
+		allowed, request.Undo = append(allowed, e), append(request.Undo, e.SavedTable)
+	}
+	if len(allowed) == 0 {
+		return refused, nil
+	}
+	if err := s.AskSinkOf(ctx, p, sink, request); err != nil {
+		return nil, err
+	}
+	now := time.Now()
+	done := s.live.SavedBookOf(p.Spec.Name).Change(isAmong(allowed), func(e *live.SavedEntry) {
+		if rowsBack(*e) > 0 {
+			e.UndoneUnixMS = now.UnixMilli()
+		}
+	})
+	for _, e := range done {
+		if rowsBack(e) > 0 {
+			s.noteUndo(sup, p, e, now)
+		}
+	}
+	return append(done, refused...), nil
+}
+
+func rowsBack(e live.SavedEntry) int64 { return e.Rows - e.Undo.Newer - e.Undo.Refused }
+
 // noteUndo records an undo, and has the copy compared, so that the status names its kept rows.
 func (s *Operator) noteUndo(sup *supervisor.Supervisor, p *stored.Pipeline, e live.SavedEntry, now time.Time) {
 	s.live.BoardOf(p.Spec.Name).ChangeHistory(func(h *incidents.History) {
 		h.Note(api.IncidentUndo, e.Target, e.Table,
-			fmt.Sprintf("A user has put the rows of %s back into %s.", e.Name, e.Copy), now)
+			fmt.Sprintf("A user has put rows of %s back into %s (rows: %d of %d).", e.Name, e.Copy,
+				rowsBack(e), e.Rows), now)
 	})
+	if s.live.NoteKept != nil {
+		s.live.NoteKept(p.Spec.Name, e.Sink, e.Table, rowsBack(e))
+	}
 	for _, source := range p.With(api.RoleSource) {
 		id, isKnown := control.ID{Source: source.Part, Target: e.Target, Table: e.Table}, false
 		sup.Read(func(copies *control.Pipeline) { isKnown = copies.Copy(id).Phase != "" })
@@ -94,7 +170,7 @@ func chooseSaved(p *stored.Pipeline, all []live.SavedEntry, in api.IncidentUndoR
 	}
 	all = slices.DeleteFunc(all, func(e live.SavedEntry) bool {
 		isOther := cmp.Or(in.Incident, e.Incident) != e.Incident || cmp.Or(in.Target, e.Target) != e.Target
-		return isOther || e.Rows == 0 || e.Masked
+		return isOther || !in.Discard && (e.Rows == 0 || e.Masked)
 	})
 	if len(all) == 0 {
 		return nil, fault.New(fault.NotFound, "No such rows are saved; %s lists the saved rows",
@@ -126,7 +202,7 @@ func chooseSaved(p *stored.Pipeline, all []live.SavedEntry, in api.IncidentUndoR
 			incidents = append(incidents, e.Incident)
 		}
 	}
-	if len(incidents) > 1 {
+	if len(incidents) > 1 && !in.Discard {
 		return nil, fault.New(fault.Invalid, "Several incidents have saved rows: name one of %s with --incident",
 			strings.Join(incidents, ", "))
 	}
@@ -153,8 +229,9 @@ func (s *Operator) AskSinkOf(ctx context.Context, p *stored.Pipeline, sink store
 	var sent time.Time
 	for ran := time.Now(); ; {
 		o := s.live.Observe(p)
-		report, _ := o.SavedReport(sink)
+		report, isComplete := o.SavedReport(sink)
 		if at := slices.IndexFunc(report.Results, func(r guard.Result) bool { return r.ID == request.ID }); at >= 0 {
+			s.live.SavedBookOf(p.Spec.Name).Follow(sink, report.Tables, isComplete) // they have the request's results
 			if cause := report.Results[at].Error; cause != "" {
 				return fault.New(fault.Conflict, "The target %q: %s", sink.Part, cause)
 			}

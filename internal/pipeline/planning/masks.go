@@ -13,7 +13,6 @@ import (
 	"github.com/millrace/millrace/internal/format/tabular"
 	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/pipeline/definition"
-	"github.com/millrace/millrace/internal/pipeline/live"
 	"github.com/millrace/millrace/internal/pipeline/revision"
 )
 
@@ -274,19 +273,4 @@ func (p maskCopyCheck) copiesBy(
 		}
 	}
 	return copies
-}
-
-// checkSavedRows warns of the saved rows that an edit drops.
-func (p *planRun) checkSavedRows(entries []live.SavedEntry) {
-	for _, e := range entries {
-		if e.Masked || !live.HidesMore(p.Old.MasksOf(e.Target), p.Next.MasksOf(e.Target), e.SavedTable) {
-			continue
-		}
-		p.add(api.SeverityWarning, e.Target, connectors.Finding{
-			Code: connectors.CodeSavedRowsDropped, Table: e.Table,
-			Message: fmt.Sprintf("This edit may hide values of table %s, so Millrace will drop its saved rows in %s "+
-				"(rows: %d).", e.Table, e.Name, e.Rows),
-			Fix: "If you need these rows, copy that table before you apply the edit.",
-		})
-	}
 }

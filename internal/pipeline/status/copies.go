@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
@@ -27,8 +28,8 @@ var questions = map[control.Question]struct{ why, check string }{
 	},
 	control.NewFunction: {
 		"A repair would write old rows through another version of a function.",
-		"Check that the function's present version and settings are right, or roll it back. That version may " +
-			"hide values, so Millrace may drop the table's saved rows: first copy the rows that you need.",
+		"Check that the function's present version and settings are right, or roll it back. If that version " +
+			"hides values, the saved rows still have them: millrace pipeline undo --discard drops these rows.",
 	},
 	control.KeptBefore: {
 		"A user has kept rows of the copy, and it has missed changes since. A repair cannot tell the two apart.",
@@ -50,7 +51,8 @@ var questions = map[control.Question]struct{ why, check string }{
 	control.Displaced: {
 		"Later changes of the source have replaced many rows that an open question was about. The status lists them " +
 			"as saved rows.",
-		"Check that the source is not an older backup. millrace pipeline undo puts the saved rows back.",
+		"Check that the source is not an older backup. An undo replaces none of these changes, so insert the " +
+			"saved rows that you need at the source.",
 	},
 	control.Uncounted: {
 		"The source has lost a part of its log, and the table cannot be compared now, so a reload would overwrite rows uncounted.",
@@ -113,7 +115,28 @@ func ProblemOfCopy(pipeline string, id control.ID, c control.Copy) (p health.Pro
 // answers returns the lines with the two commands that answer a copy's question.
 func answers(pipeline, target, table string) string {
 	return "\nTo make the copy equal: " + answerCommand("confirm", pipeline, target, table) +
-		"\nTo keep its rows: " + answerCommand("keep", pipeline, target, table)
+		keepAnswer(pipeline, target, table)
+}
+
+func keepAnswer(pipeline, target, table string) string {
+	return "\nTo keep its rows: " + answerCommand("keep", pipeline, target, table)
+}
+
+// RefusesKeep reports whether the answer keep would leave rows in a copy that belongs to a sum.
+func RefusesKeep(p *stored.Pipeline, id control.ID, c control.Copy) bool {
+	keepsNoRows := c.Question == control.Unproven || c.Question == control.Unreloadable
+	return c.Phase == control.NeedsConfirmation && !keepsNoRows && IsSummed(p, id.Target, id.Table)
+}
+
+// withoutRefusedKeep removes the answer keep from the fix of a question if it would be refused.
+func (o Observation) withoutRefusedKeep(target, table, fix string) string {
+	id := control.ID{Target: target, Table: table}
+	refuses := func(c control.Copy) bool { return RefusesKeep(o.Pipeline, id, c) }
+	rest, isOffered := strings.CutSuffix(fix, keepAnswer(o.Spec.Name, target, table))
+	if isOffered && slices.ContainsFunc(o.CopiesOf(target, table), refuses) {
+		return rest + "\nA sum cannot include kept rows. To keep rows of this copy, insert them at the source."
+	}
+	return fix
 }
 
 func answerCommand(verb, pipeline, target, table string) string {
@@ -149,6 +172,18 @@ func (o Observation) showCopy(t *api.PipelineTable) {
 	t.WholeTransactions, t.Cause = false, cmp.Or(t.Cause, causes[c.Cause])
 	if c.Cause == control.UserReload {
 		t.State = api.TableReloading
+	}
+}
+
+// outdateProof keeps an earlier result from calling a copy equal that is known or suspected to be
+// wrong.
+func (o Observation) outdateProof(t *api.PipelineTable, hasProblem bool) {
+	c := o.CopyStates[control.ID{Source: t.Source, Target: t.Target, Table: t.Table}]
+	isGood := t.Proof != nil && (t.Proof.Result == api.ProofEqual || t.Proof.Result == api.ProofKept)
+	if isGood && t.State == api.TableDegraded && (hasProblem || c.IsWrong()) {
+		t.Proof = new(*t.Proof)
+		t.Proof.Result, t.Proof.Reason = api.ProofUnknown, "the last result is older than the table's problem"
+		t.Proof.Repaired = false
 	}
 }
 
@@ -191,7 +226,7 @@ func (o Observation) keptNotes() (notes []string) {
 		{Extra: true}: "delete", {Changed: true}: "overwrite", {Extra: true, Changed: true}: "delete or overwrite",
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(o.CopyStates), control.ID.Compare) {
-		kept, effect := o.CopyStates[id].Kept, "Repairs, reloads and new masks leave these rows alone"
+		kept, effect := o.CopyStates[id].Kept, "Repairs and reloads leave these rows alone"
 		if kind := kinds[control.Kept{Extra: kept.Extra, Changed: kept.Changed}]; kind != "" {
 			effect = "Repairs " + kind + " none of its rows"
 		}

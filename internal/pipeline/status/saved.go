@@ -37,6 +37,30 @@ func (o Observation) savedCounts(sink stored.Member) map[string]guard.SavedTable
 	return sums
 }
 
+// NoUndo says why the saved rows of a copy cannot be put back, or returns "". A step computes its
+// results from the source's rows, so its next result would disagree with the rows in the copies.
+func NoUndo(p *stored.Pipeline, target, table string) string {
+	for _, source := range p.With(api.RoleSource) {
+		if label := GroupOf(p.Route(source.Part, target), table); label != "" {
+			return "the table is part of a sum or join (" + label + "), whose results would disagree with the " +
+				"copies: insert the rows at the source"
+		}
+	}
+	return ""
+}
+
+// IsSummed reports whether a copy belongs to a sum. Kept rows would be in some of its totals, and
+// missing from those that change later.
+func IsSummed(p *stored.Pipeline, target, table string) bool {
+	return slices.ContainsFunc(p.With(api.RoleSource), func(source stored.Member) bool {
+		route := p.Route(source.Part, target)
+		group := GroupOf(route, table)
+		return group != "" && slices.ContainsFunc(route, func(step definition.Step) bool {
+			return step.SumTable() != "" && GroupOf(route, step.SumTable()) == group
+		})
+	})
+}
+
 // StreamsAll reports whether a sink runs, and neither loads nor holds one of some tables.
 func (o Observation) StreamsAll(sink stored.Member, patterns []string) bool {
 	matches, tables := definition.Matcher(patterns...), o.ReportedTables(sink)

@@ -208,6 +208,9 @@ func (o Observation) deriveTableStates(status *api.PipelineStatus) {
 			causes[[2]string{p.Part, p.Table}] = p.Message
 		}
 	}
+	for i, p := range status.Problems {
+		status.Problems[i].Fix = o.withoutRefusedKeep(p.Part, p.Table, p.Fix)
+	}
 	for i := range status.Tables {
 		t := &status.Tables[i]
 		own := cmp.Or(causes[[2]string{t.Source, t.Table}], causes[[2]string{t.Target, t.Table}])
@@ -226,6 +229,7 @@ func (o Observation) deriveTableStates(status *api.PipelineStatus) {
 		case o.IsPaused():
 			t.State = api.TablePaused
 		}
+		o.outdateProof(t, own != "")
 	}
 }
 

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"maps"
 	"slices"
@@ -57,6 +58,7 @@ func (k *savedKeeper) run(ctx context.Context, sup *supervisor.Supervisor, o sta
 		}
 		if tells {
 			k.tellProven(ctx, sup, o, sink)
+			k.handOver(ctx, o, sink)
 		}
 		if now.Sub(k.failed[sink.Part]) >= discardRetry {
 			k.discardDue(ctx, o, sink)
@@ -133,8 +135,11 @@ func (k *savedKeeper) noteUnmasked(sup *supervisor.Supervisor, now time.Time) {
 func (k *savedKeeper) announce(p *stored.Pipeline, now time.Time) {
 	isNew := func(e live.SavedEntry) bool { return !e.Announced && !e.Masked && e.Rows > 0 }
 	for _, e := range k.saved.Change(isNew, func(e *live.SavedEntry) { e.Announced = true }) {
-		message := fmt.Sprintf("Millrace has saved former rows of table %s in %s (rows: %d). To put them back, run %s",
-			e.Table, e.Name, e.Rows, shell.Command("millrace pipeline undo", p.Spec.Name)+" --incident "+e.Incident)
+		message := fmt.Sprintf("Millrace has saved former rows of table %s in %s (rows: %d).", e.Table, e.Name, e.Rows)
+		if status.NoUndo(p, e.Target, e.Table) == "" && !e.UndoRule().All {
+			message += " To put them back, run " + shell.Command("millrace pipeline undo", p.Spec.Name) +
+				" --incident " + e.Incident
+		}
 		total := describeSavedTotal(p, e.Target, k.saved.Show(p))
 		k.board.ChangeHistory(func(h *incidents.History) { noteSaved(h, e, message, total, now) })
 	}
@@ -188,6 +193,28 @@ func (k *savedKeeper) tellProven(
 	}
 }
 
+// handOver gives a sink the saved tables of its target's earlier connectors, so that they follow
+// its changes too. It waits for the end of a recovery, whose limits would count these rows as its
+// own.
+func (k *savedKeeper) handOver(ctx context.Context, o status.Observation, sink stored.Member) {
+	var request guard.Request
+	for _, e := range k.saved.List() {
+		if e.Target != sink.Part || e.Sink == sink.Name || e.Masked {
+			continue
+		}
+		isWrong := slices.ContainsFunc(o.CopiesOf(e.Target, e.Table), control.Copy.IsWrong)
+		if !isWrong && o.StreamsAll(sink, []string{definition.Literal(e.Table)}) {
+			request.Adopt = append(request.Adopt, e.SavedTable)
+		}
+	}
+	if len(request.Adopt) == 0 {
+		return
+	}
+	// The next round sends the request again, unless the sink's report has the tables by then.
+	request.ID, request.Check = rand.Text(), true
+	_ = k.service.cluster.Signal(ctx, sink.Name, live.SignalOf(guard.RequestSignal, request))
+}
+
 // discardDue has a sink drop the tables that have expired or are masked. Those of a copy with an
 // open question do not expire, and those that a running reload relies on stay.
 func (k *savedKeeper) discardDue(ctx context.Context, o status.Observation, sink stored.Member) {
@@ -196,9 +223,9 @@ func (k *savedKeeper) discardDue(ctx context.Context, o status.Observation, sink
 	for _, e := range k.saved.List() {
 		expires := e.Expires(o.Pipeline)
 		isOld := !expires.IsZero() && time.Now().After(expires)
-		isDue := e.Masked || isOld && !slices.ContainsFunc(o.CopiesOf(e.Target, e.Table), asks)
-		isInUse := e.Uncounted && e.Sink == sink.Name && !o.StreamsAll(sink, []string{definition.Literal(e.Table)})
-		if e.Target == sink.Part && isDue && !isInUse {
+		isUseless := e.Masked || e.Gone
+		isDue := isUseless || isOld && !slices.ContainsFunc(o.CopiesOf(e.Target, e.Table), asks)
+		if e.Target == sink.Part && isDue && !e.IsInUse(o, sink) {
 			request.Discard = append(request.Discard, e.Name)
 		}
 	}
@@ -233,22 +260,16 @@ func (k *savedKeeper) exposedRows(sink stored.Member) (problems []api.PipelinePr
 	return problems
 }
 
-// noteSavedRows takes the part of some transitions that concerns saved and kept rows. A load or a
-// repair through a new mask or function may itself have saved the values that these hide.
+// noteSavedRows takes the part of some transitions that concerns saved and kept rows. A load
+// through a new mask may itself have saved the values that the mask hides.
 func (w *watcher) noteSavedRows(changes []control.Transition) {
 	for _, t := range changes {
 		before, after := t.Before, t.After
 		if before.Kept.Keys && !after.Kept.Keys && after.Phase != control.Gone {
 			w.saved.NoteReleased(t.ID)
 		}
-		isReloaded := after.Loads.ReloadedUnixMS > before.Loads.ReloadedUnixMS
-		isRewritten := isReloaded || t.Reloaded || t.Repaired.Total() > 0
-		if !isRewritten {
-			continue
-		}
-		hasNewFunction := before.Version != after.Version && before.Connectors != control.Connectors{}
-		isMasked := hasNewFunction && !isExplainedByLostLog(before)
-		if isReloaded && !isMasked {
+		isMasked := false
+		if after.Loads.ReloadedUnixMS > before.Loads.ReloadedUnixMS {
 			w.board.ReadHistory(func(h *incidents.History) {
 				isMasked = h.IsMaskedSince(t.ID.Target, t.ID.Table, before.Loads.ReloadedUnixMS)
 			})
@@ -259,11 +280,4 @@ func (w *watcher) noteSavedRows(changes []control.Transition) {
 			w.saved.Change(isOfCopy, func(e *live.SavedEntry) { e.Masked = true })
 		}
 	}
-}
-
-// isExplainedByLostLog reports whether a lost log has left so few changed rows that a new version of a
-// function is not their cause. The saved rows may then be the only ones left.
-func isExplainedByLostLog(c control.Copy) bool {
-	changed := c.Repaired.Changed + c.Found.Changed
-	return c.Cause == control.LostLog && c.Found.Exists() && guard.SafeCopyRows(changed) <= c.Found.CopyRows
 }

@@ -38,6 +38,10 @@ export interface SavedRows {
   began_unix_ms: number
   expires_unix_ms?: number
   undone_unix_ms?: number
+  newer_rows?: number
+  refused_rows?: number
+  left_out_keys?: string
+  no_undo?: string
 }
 
 export interface Status extends PipelineStatus {

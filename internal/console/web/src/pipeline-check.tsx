@@ -76,7 +76,8 @@ function One({ name, id }: { name: string; id: string }): JSX.Element {
   const answer = useAnswer((signal) => get<Check>(path, signal), path)
   useEvery(1000, () => answer.answer?.done === false && answer.again())
   const kind = route.value.query.get('kind')
-  const success = kind === 'cutover' ? t.checks.ready : kind === 'prepare' ? t.checks.prepared : t.checks.equal
+  const compared = answer.answer?.tables?.some((x) => x.result === 'kept') ? t.checks.kept : t.checks.equal
+  const success = kind === 'cutover' ? t.checks.ready : kind === 'prepare' ? t.checks.prepared : compared
   return (
     <Answered of={answer}>
       {({ done, step, error, tables, objects, reverse }) => (

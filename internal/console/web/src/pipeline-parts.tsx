@@ -87,7 +87,7 @@ export function Verified({ proof }: { proof?: TableProof }): JSX.Element {
   return (
     <>
       <span class={proof.result === 'different' ? 'cause' : ''}>
-        {proof.repaired ? t.repaired : t.results[proof.result]}
+        {proof.repaired && proof.result === 'equal' ? t.repaired : t.results[proof.result]}
       </span>
       {proof.result !== 'unknown' && (
         <span class="soft fine">

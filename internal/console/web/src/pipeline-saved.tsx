@@ -10,6 +10,7 @@ import { Ago, number, question, Table } from './parts.tsx'
 import { texts } from './texts.ts'
 
 const count = (saved: SavedRows): string => (saved.counting ? '≥ ' : '') + number(saved.rows)
+const leftOut = (saved: SavedRows): number => (saved.newer_rows ?? 0) + (saved.refused_rows ?? 0)
 
 /** Saved lists the newest first. */
 export function Saved({ status, changed }: { status: Status; changed: () => void }): JSX.Element | null {
@@ -27,11 +28,13 @@ export function Saved({ status, changed }: { status: Status; changed: () => void
   const showUndo = (saved: SavedRows): JSX.Element => (
     <>
       {saved.undone_unix_ms ? `${t.undone} ` : ''}
-      {me.value.role === 'admin' && (
+      {me.value.role === 'admin' && !saved.no_undo && (
         <button class="small" onClick={() => confirmUndo(saved)}>
           {t.undo}
         </button>
       )}
+      {leftOut(saved) > 0 && <p class="soft fine">{t.leftOut(number(leftOut(saved)), saved.left_out_keys ?? '')}</p>}
+      {saved.no_undo && <p class="soft fine">{t.noUndo}</p>}
     </>
   )
   const showExpiry = ({ expires_unix_ms: at }: SavedRows): string => (at ? new Date(at).toLocaleDateString() : '')

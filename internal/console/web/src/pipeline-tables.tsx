@@ -98,7 +98,7 @@ export function Tables(p: { status: Status; spec?: PipelineSpec; changed: () => 
     const figures = [loaded, t.changes(number(x.changes)), t.lags(lagText(x.lag_ms))].filter(Boolean)
     const lines = isDense ? figures.slice(x.state === 'loading' ? 0 : -2) : [figures.join(' · ')]
     // An earlier comparison says nothing about a copy whose changes wait.
-    const isOutdated = ['suspended', 'paused'].includes(x.state) && x.proof?.result === 'equal'
+    const isOutdated = ['suspended', 'paused'].includes(x.state) && ['equal', 'kept'].includes(x.proof?.result ?? '')
     return (
       <>
         <StateBadge state={x.state} />

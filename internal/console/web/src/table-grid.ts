@@ -25,7 +25,8 @@ export interface Grid<T> {
 }
 
 /** resultRank orders the results of comparisons, the worst first. */
-export const resultRank = (result: string): number => ['different', 'unknown', 'partial', 'equal'].indexOf(result)
+export const resultRank = (result: string): number =>
+  ['different', 'unknown', 'partial', 'kept', 'equal'].indexOf(result)
 
 /** stateRank moves only problems up. Otherwise a pause would put another table's buttons under the pointer. */
 export function stateRank({ proof, state }: PipelineTable): number {

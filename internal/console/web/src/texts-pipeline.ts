@@ -198,6 +198,7 @@ export const pipelineEn = {
   unchecked: 'not checked: ',
   results: {
     equal: 'equal',
+    kept: 'equal except for kept rows',
     different: 'differs',
     partial: 'equal in the compared part',
     unknown: 'not compared',
@@ -238,8 +239,10 @@ export const pipelineEn = {
     expires: 'Expires',
     undo: 'Undo',
     undone: 'put back',
+    leftOut: (n: string, keys: string) => `Rows left out because of a newer change or a constraint: ${n}. ${keys}`,
+    noUndo: 'A sum or join would disagree with these rows. Insert them at the source.',
     undoText: (table: string, target: string) =>
-      `The rows of ${table} replace those with their keys in the target ${target}. ` +
+      `The rows of ${table} return to the target ${target}, unless their keys have had a newer change. ` +
       'The copy then keeps them. The source does not change.',
   },
   parked: {
@@ -271,6 +274,7 @@ export const pipelineEn = {
       'and pauses the pipeline. You cannot resume it afterwards.',
     accept: 'Differences to accept, one in each line (optional)',
     equal: 'All compared tables are equal.',
+    kept: 'The compared tables differ only in kept rows.',
     ready: 'The target is ready. Start the application on it, and then delete the pipeline.',
     rows: 'Rows',
     rowCount: (n: string) => `${n} ${n === '1' ? 'row' : 'rows'}`,
@@ -467,7 +471,13 @@ export const pipelineZh: typeof pipelineEn = {
   leftToSweep: '留待全量校验的变更：',
   repaired: '修复后一致',
   unchecked: '未校验的列：',
-  results: { equal: '一致', different: '不一致', partial: '已比较的部分一致', unknown: '未能比较' },
+  results: {
+    equal: '一致',
+    kept: '除保留的行外一致',
+    different: '不一致',
+    partial: '已比较的部分一致',
+    unknown: '未能比较',
+  },
   actions: { compare: '比较', pause: '暂停', resume: '恢复', reload: '重新加载', remove: '移除' },
   ofCopies: { pause: '暂停副本', resume: '恢复副本' },
   chooseTables: '选择表',
@@ -500,8 +510,10 @@ export const pipelineZh: typeof pipelineEn = {
     expires: '到期',
     undo: '撤销',
     undone: '已恢复',
+    leftOut: (n, keys) => `因较新的变更或约束而未恢复的行数：${n}。${keys}`,
+    noUndo: '求和或连接的结果会与这些行不一致。请在源中插入这些行。',
     undoText: (table: string, target: string) =>
-      `${table} 中的行将替换目标 ${target} 中键相同的行，之后副本会保留这些行。源不会改变。`,
+      `${table} 中的行将恢复到目标 ${target}，但不会覆盖较新的变更。之后副本会保留这些行。源不会改变。`,
   },
   parked: {
     title: '已挂起的行',
@@ -528,6 +540,7 @@ export const pipelineZh: typeof pipelineEn = {
     cutoverText: '请先停止对源的所有写入。Millrace 将比较各表、补全目标的表结构并暂停管道。此后无法恢复该管道。',
     accept: '可接受的差异，每行一个（可选）',
     equal: '所有已比较的表都一致。',
+    kept: '已比较的表仅在保留的行上不一致。',
     ready: '目标已就绪。请在目标上启动应用，然后删除管道。',
     rows: '行数',
     rowCount: (n) => `${n} 行`,
