@@ -13,7 +13,6 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/format/tabular"
-	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/expansion"
 	"github.com/millrace/millrace/internal/pipeline/stored"
@@ -81,14 +80,8 @@ func (o Observation) notesOldValues(m stored.Member) bool {
 	if !slices.ContainsFunc(o.Reports[m.Name].Problems, lacksOldValues) {
 		return false
 	}
-	if templates := m.AsTarget().Templates; templates != nil {
-		if slices.ContainsFunc(templates(m.Config), func(t connectors.Template) bool { return len(t.OldColumns) > 0 }) {
-			return false
-		}
-	}
-	return !slices.ContainsFunc(o.Spec.Targets, func(t api.PipelineTarget) bool {
-		return definition.NameOf(t) == m.Part && exprcolumns.Analyze(t.When).NeedsOldValues()
-	})
+	templates, namesOld := m.AsTarget().Templates, func(t connectors.Template) bool { return len(t.OldColumns) > 0 }
+	return templates == nil || !slices.ContainsFunc(templates(m.Config), namesOld)
 }
 
 // oldValueNotes returns one note for each member with such problems.
