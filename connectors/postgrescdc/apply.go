@@ -73,7 +73,7 @@ func (s *stream) adopt(ctx context.Context, v *survey) error {
 		news = len(changes)+len(v.expected)+len(s.known.Sightings)+len(s.known.Truncated) > 0 || v.newest > s.known.Newest
 		dropped, unknown := s.unannounced(v)
 		if news = news || len(dropped)+len(unknown)+len(s.known.Routed) > 0; !news {
-			s.adopted = max(s.adopted, v.number)
+			s.adopted, s.lastChanges = max(s.adopted, v.number), v.changes
 		}
 	}); err != nil || !news {
 		return err
@@ -158,6 +158,7 @@ func (s *stream) applySurvey(ctx context.Context, v *survey) error {
 			s.join(id)
 		}
 	}
+	s.lastChanges = v.changes
 	s.announceSurvey(v)
 	s.known.prune(v)
 	s.partitions.Store(new(s.known.partitions()))

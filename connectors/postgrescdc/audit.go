@@ -73,8 +73,10 @@ type watched struct {
 	IsNew bool `json:"new,omitempty"`
 	// Content is the digest of the last read and the later inserts, or nil if that is unknown.
 	Content *content `json:"content,omitempty"`
-	// Changes is the result of changeCounts at the last read.
+	// Changes is the result of changeCounts at the last read. With HasLeft, it is that from before
+	// the table has left the publication, and no read has followed yet.
 	Changes int64 `json:"changes,omitempty"`
+	HasLeft bool  `json:"left,omitempty"`
 	// Missed is the cause for the end of the next reload, or empty.
 	Missed string `json:"missed,omitempty"`
 }
@@ -229,11 +231,11 @@ func (s *stream) judgeReload(id tableID, e *connectors.TableEvent) {
 	switch {
 	case a != nil:
 		w = s.known.watch(a.oid)
-		if a.expected != nil && a.expected.differs(a.found) {
+		if a.expected != nil && a.expected.differs(a.found) || w.HasLeft && a.changes > w.Changes {
 			w.Missed = "has had updates, deletes or other changes that PostgreSQL has not published"
 		}
 		a.found.add(a.later)
-		w.IsNew, w.Content, w.Changes = false, &a.found, a.changes
+		w.IsNew, w.HasLeft, w.Content, w.Changes = false, false, &a.found, a.changes
 		s.newTables.Delete(a.oid)
 	case known != nil && s.known.Watched[known.OID] != nil:
 		w = s.known.watch(known.OID)
@@ -264,7 +266,11 @@ func (s *stream) noteMissed(c *tableChange, v *survey) {
 			s.known.watch(c.now.OID).Missed = "got a partition that had rows"
 		}
 	}
-	// No digest covers the time between a table's last read and its publication.
+	// No digest covers the time between a table's publication and the read before or after it.
+	if c.now.polled && !slices.Contains(c.old.Via, viaPolls) {
+		w := s.known.watch(c.now.OID)
+		w.HasLeft, w.Content, w.Changes = true, nil, s.lastChanges[c.now.OID]
+	}
 	w := s.known.Watched[c.now.OID]
 	if w != nil && w.Content != nil && !c.now.polled && v.changes[c.now.OID] > w.Changes {
 		s.known.watch(c.now.OID).Missed = "has had updates or deletes before it could be published"

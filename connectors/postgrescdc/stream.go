@@ -74,6 +74,8 @@ type stream struct {
 	newTables sync.Map
 	// lastNames are those of the last survey, or nil.
 	lastNames map[uint32]tableID
+	// lastChanges are those of the last adopted survey, or nil.
+	lastChanges map[uint32]int64
 	// oids are the numbers of the tables that the initial snapshot reads. Immutable.
 	oids map[tableID]uint32
 	// durable is what the server need not keep any longer: the end of the last transaction whose offset is durable (I2).

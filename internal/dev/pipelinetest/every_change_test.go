@@ -192,6 +192,12 @@ func TestEventsOfUnpublishedTables(t *testing.T) {
 
 	r.write("UPDATE seats SET n = 2") // the application's write must not fail
 	r.awaitStatus("copy", "table public.seats has had updates, deletes or other changes")
+	r.write("ALTER TABLE clicks REPLICA IDENTITY DEFAULT")
+	r.await("the update to succeed", func() bool {
+		_, err := source.db.Exec("UPDATE clicks SET n = 9")
+		return err == nil
+	})
+	r.awaitStatus("copy", "table public.clicks has had updates, deletes or other changes")
 	output(t, r.pipeline("delete", "copy", "--clean"))
 	awaitRows(t, source, "SELECT count(*) AS publications FROM pg_publication", "0")
 }
