@@ -74,7 +74,8 @@ func TestEventTargets(t *testing.T) {
 	}
 
 	execute(t, source.db, "CREATE TABLE later (id int PRIMARY KEY, total int); INSERT INTO later VALUES (1, 1)")
-	n.awaitStatus("p", "table public.later was not captured")
+	n.wait("p")
+	requireChanges(t, "the endpoint", receivedChanges(t, endpoint, "later", "id"), "INSERT 1")
 	execute(t, source.db, "ALTER TABLE later RENAME total TO amount; INSERT INTO later VALUES (2, 500)")
 	n.awaitStatus("p", "amount in place of total")
 }
