@@ -153,6 +153,11 @@ var rules = append([]rule{
 		why:   "the pace of loads is a pure function, which a simulation runs against slow and distant sinks",
 	},
 	{
+		from:  []string{"internal/pipeline/backlog"},
+		allow: []string{"std:slices", "std:time"},
+		why:   "the rule for deleting records is a pure function, which a simulation can run",
+	},
+	{
 		from:  []string{"internal/pipeline/trace"},
 		allow: []string{"std:cmp", "std:maps", "std:fmt", "std:slices", "std:strings", "internal/api"},
 		why:   "the verdicts of a trace are pure functions of the facts that internal/verify/rowtrace gathers",
