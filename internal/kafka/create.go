@@ -162,6 +162,18 @@ func (a *Admin) chooseReplicas(
 // defaultsFor returns the brokers' default replicas and min.insync.replicas, or 0 where they do not
 // tell. A trial needs no right to read the brokers' settings.
 func (a *Admin) defaultsFor(ctx context.Context, topic string) (replicas int16, inSync int) {
+	result := a.tryDefaults(ctx, topic)
+	if result == nil {
+		return 0, 0
+	}
+	if setting := result.Configs[minInSync]; setting != nil && setting.Value != nil {
+		inSync, _ = strconv.Atoi(*setting.Value) // 0 stands for unknown
+	}
+	return max(result.ReplicationFactor, 0), inSync
+}
+
+// tryDefaults validates the creation of a topic without settings. It returns nil after an error.
+func (a *Admin) tryDefaults(ctx context.Context, topic string) *sarama.CreatableTopicResult {
 	result, err := within(ctx, a, func() (*sarama.CreatableTopicResult, error) {
 		b, err := a.client.Controller()
 		if err != nil {
@@ -174,13 +186,10 @@ func (a *Admin) defaultsFor(ctx context.Context, topic string) (replicas int16, 
 		}
 		return resp.TopicResults[topic], nil
 	})
-	if err != nil || result == nil {
-		return 0, 0
+	if err != nil {
+		return nil
 	}
-	if setting := result.Configs[minInSync]; setting != nil && setting.Value != nil {
-		inSync, _ = strconv.Atoi(*setting.Value) // 0 stands for unknown
-	}
-	return max(result.ReplicationFactor, 0), inSync
+	return result
 }
 
 func withSetting(d sarama.TopicDetail, name, value string) sarama.TopicDetail {

@@ -62,6 +62,11 @@ func kerror(k sarama.KError) error {
 		kind = ErrOutOfRange
 	case sarama.ErrInvalidTimestamp:
 		return &Error{kind: ErrRefused, err: fmt.Errorf("%w: a record's timestamp is further from the broker's clock than the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms allows. With message.timestamp.type=LogAppendTime, the topic accepts any timestamp", k)}
+	case sarama.ErrUnknown, sarama.ErrKafkaStorageError:
+		// Brokers send no text with these codes. The embedded one sends the first for any failed
+		// write.
+		return &Error{kind: ErrUnavailable, err: fmt.Errorf("the broker cannot write, most often because its disk is "+
+			"full; free some space there, or see the broker's log: %w", k)}
 	case sarama.ErrUnsupportedCompressionType, sarama.ErrUnsupportedForMessageFormat:
 		return &Error{kind: ErrRefused, err: fmt.Errorf("%w; try producer.override.compression.type=none or gzip", k)}
 	case sarama.ErrTopicAuthorizationFailed, sarama.ErrGroupAuthorizationFailed, sarama.ErrClusterAuthorizationFailed,

@@ -66,6 +66,12 @@ func (a *Admin) lower(ctx context.Context, topic string, atMost map[string]int64
 
 // alter changes one setting, so that its refusal does not affect the others.
 func (a *Admin) alter(topic, name, value string) error {
+	return a.alterEntries(topic, map[string]sarama.IncrementalAlterConfigsEntry{
+		name: {Operation: sarama.IncrementalAlterConfigsOperationSet, Value: &value},
+	})
+}
+
+func (a *Admin) alterEntries(topic string, entries map[string]sarama.IncrementalAlterConfigsEntry) error {
 	b, err := a.client.Controller()
 	if err != nil {
 		return err
@@ -73,10 +79,7 @@ func (a *Admin) alter(topic, name, value string) error {
 	// sarama's own call returns the broker's refusal without its code.
 	resp, err := b.IncrementalAlterConfigs(&sarama.IncrementalAlterConfigsRequest{
 		Resources: []*sarama.IncrementalAlterConfigsResource{{
-			Type: sarama.TopicResource, Name: topic,
-			ConfigEntries: map[string]sarama.IncrementalAlterConfigsEntry{
-				name: {Operation: sarama.IncrementalAlterConfigsOperationSet, Value: &value},
-			},
+			Type: sarama.TopicResource, Name: topic, ConfigEntries: entries,
 		}},
 	})
 	if err != nil {
@@ -97,8 +100,7 @@ func (a *Admin) checkCompacted(ctx context.Context, topic string) error {
 		return ctx.Err() // the user may not read the settings, which tend has logged
 	}
 	policy := settings["cleanup.policy"]
-	unlimited := settings["retention.ms"] == "-1" && settings["retention.bytes"] == "-1"
-	if !strings.Contains(policy, "delete") || unlimited {
+	if !strings.Contains(policy, "delete") || KeepsRecords(settings) {
 		return nil
 	}
 	return unsafeTopicError{topic, policy}

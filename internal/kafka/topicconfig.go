@@ -58,7 +58,7 @@ func StreamTopicConfig() TopicConfig {
 // LogTopicConfig is StreamTopicConfig for a topic whose records stay until a task deletes them.
 func LogTopicConfig() TopicConfig {
 	c := StreamTopicConfig()
-	c.Configs["retention.ms"], c.Configs["retention.bytes"] = "-1", "-1"
+	c.Configs[RetentionMS], c.Configs[RetentionBytes] = unlimited, unlimited
 	return c
 }
 

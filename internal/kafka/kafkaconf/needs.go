@@ -154,7 +154,11 @@ func (n *Needs) addOutput(name string, given map[string]string) {
 	fixed, _, variable := strings.Cut(topic, "${")
 	switch {
 	case stream != "":
-		n.write(stream, withChosenReplicas(kafka.StreamTopicConfig(), given))
+		settings := kafka.StreamTopicConfig()
+		if strings.HasPrefix(stream, n.names.PipelinePrefix()) {
+			settings = kafka.PipelineTopicConfig()
+		}
+		n.write(stream, withChosenReplicas(settings, given))
 		n.allow("topic", literal, stream, "Delete") // for the records that all readers have passed
 		return
 	case topic != "" && !variable:

@@ -141,6 +141,10 @@ func checkTables(ctx context.Context, c *api.Client, sink string, stream bool) e
 				return fault.New(fault.Conflict, "connector %s still needs records of table %s, which is %s",
 					sink, t.Table, t.State)
 			}
+			if t.Cause != "" {
+				return fault.New(fault.Conflict, "connector %s still needs the suspended rows of table %s",
+					sink, t.Table)
+			}
 		}
 	}
 	if !known {
