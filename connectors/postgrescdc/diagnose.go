@@ -62,7 +62,8 @@ func diagnose(ctx context.Context, config map[string]string) ([]connectors.Diagn
 	if err := s.diagnoseLog(ctx, c, info, &out); err != nil {
 		return nil, err
 	}
-	return out, nil
+	abandoned, err := new(source).AbandonedObjects(ctx, config, []map[string]string{config})
+	return append(out, abandoned...), err
 }
 
 // diagnoseLog looks at what keeps the server's log, and what may cut it.
@@ -122,6 +123,6 @@ func leaves(config map[string]string) []connectors.Diagnosis {
 	return []connectors.Diagnosis{{
 		Code:    connectors.CodeLeftover,
 		Message: fmt.Sprintf("Replication slot %s may still exist in database %s at %s. If so, drop it: the server keeps log for the slot until the disk is full.", s.slot, s.db, s.slotServer().addr()),
-		Fix:     fmt.Sprintf("SELECT pg_drop_replication_slot(%s); DROP PUBLICATION IF EXISTS %s;", quoteText(s.slot), quoteName(s.publication)),
+		Fix:     s.dropStatements(),
 	}}
 }
