@@ -24,6 +24,8 @@ type requests struct {
 	toSkip sync.Map
 	// check is true if a wait needs a check of the target.
 	check atomic.Bool
+	// finish is true if the leader waits for the records that a Gatherer holds.
+	finish atomic.Bool
 	// saved is that of the loop.
 	saved *savedRows
 }
@@ -32,6 +34,7 @@ type requests struct {
 func (r *requests) Signal(_ context.Context, kind, data string) error {
 	if kind == connectors.SyncSignal {
 		r.check.Store(true)
+		r.finish.Store(true)
 		return nil
 	}
 	if kind == guard.RequestSignal && r.saved != nil {

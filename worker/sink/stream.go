@@ -133,7 +133,8 @@ func (l *loop) tendTables(ctx context.Context, in *input) error {
 	}
 	if l.mayCatchUp() {
 		g, gathers := l.task.(connectors.Gatherer)
-		if gathers && len(l.offsets.held) > 0 && (len(t.syncs) > 0 || l.gathered.isDue(t, time.Now())) {
+		isAwaited := l.holder.requests.finish.Swap(false) || len(t.syncs) > 0
+		if gathers && len(l.offsets.held) > 0 && (isAwaited || l.gathered.isDue(t, time.Now())) {
 			l.gathered = gatheredLoad{}
 			g.Finish()
 			if err := l.idle(ctx); err != nil {
