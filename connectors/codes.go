@@ -54,8 +54,7 @@ const (
 	// CodeReloadUnconfirmed means that a reload waits for a user, because it would send more rows
 	// through a function than the pipeline's confirm_calls allows.
 	CodeReloadUnconfirmed Code = "reload-unconfirmed"
-	// CodeRowTooLarge means that Kafka does not take a row, so the copies lack it. All other rows
-	// continue.
+	// CodeRowTooLarge means that a row is larger than its topic allows, so the targets lack it.
 	CodeRowTooLarge Code = "row-too-large"
 	// CodeEmptyTableMissing means that a sink does not create the copies of empty tables.
 	CodeEmptyTableMissing Code = "empty-table-missing"
@@ -100,6 +99,15 @@ const (
 	CodeTargetIsSource Code = "target-is-source"
 	// CodeTargetReadOnly means that the target accepts no writes, as a standby does.
 	CodeTargetReadOnly Code = "target-read-only"
+	// CodeChangesWait means that a target needs changes that still wait in Kafka. An edit delivers
+	// them first, and is refused if it cannot.
+	CodeChangesWait Code = "changes-wait"
+	// CodeBacklogFull means that a source waits, because the undelivered records of a target have
+	// reached the pipeline's max_backlog.
+	CodeBacklogFull Code = "backlog-full"
+	// CodeTopicExpires means that Kafka would delete undelivered records, because Millrace cannot
+	// give a topic unlimited retention.
+	CodeTopicExpires Code = "topic-expires"
 	// CodeLeftover means that an object that Millrace no longer uses remains in an external
 	// system.
 	CodeLeftover Code = "leftover"

@@ -132,6 +132,10 @@ type SourceContext struct {
 	Check func(*record.Record) error
 	// Loads paces the reads of tables. It is nil outside a pipeline.
 	Loads LoadPacer
+	// MustWait reports whether the worker has stopped polling until the targets catch up. A task to
+	// which senders push can then turn them away at once. It is safe for concurrent use, and may be
+	// nil.
+	MustWait func() bool
 }
 
 // Cluster is a Kafka cluster as a source sees it.

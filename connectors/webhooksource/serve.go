@@ -50,6 +50,10 @@ func (s *source) serve(w http.ResponseWriter, q *http.Request) {
 		s.refuse(w, http.StatusUnauthorized, "the login is missing or wrong", false)
 		return
 	}
+	if s.mustWait != nil && s.mustWait() {
+		s.refuse(w, http.StatusServiceUnavailable, "the pipeline takes no records now; none was written", true)
+		return
+	}
 	size := q.ContentLength
 	if size < 0 {
 		size = s.set.requestMax

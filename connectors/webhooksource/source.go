@@ -31,6 +31,8 @@ type source struct {
 	name   string
 	report func(map[string]string)
 	check  func(*record.Record) error // may be nil
+	// mustWait is SourceContext.MustWait.
+	mustWait func() bool
 
 	server  *http.Server
 	addr    net.Addr
@@ -84,6 +86,7 @@ func (s *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		return configdef.AsError(problems)
 	}
 	s.log, s.report, s.name, s.check = tc.Logger, tc.Report, tc.Connector, tc.Check
+	s.mustWait = tc.MustWait
 	s.set = settings{
 		topic: v.String(Topic), path: v.String(Path), format: v.String(Format), recordKey: v.String(RecordKey), headers: v.List(RecordHeaders), decode: tc.Config["transforms"] != "",
 		auth: v.String(AuthType), user: v.String(User), password: v.String(Password), bearer: v.String(Bearer),

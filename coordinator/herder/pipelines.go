@@ -308,6 +308,15 @@ func (c pipelineCluster) Readers(topic string) (names []string) {
 	return names
 }
 
+func (c pipelineCluster) ConnectorConfigs() (configs []map[string]string) {
+	c.cluster.View(func(s *state.State) {
+		for _, connector := range s.Connectors() {
+			configs = append(configs, connector.Config)
+		}
+	})
+	return configs
+}
+
 func (c pipelineCluster) Kafka() kafka.Config { return c.kafka.brokers() }
 
 func (c pipelineCluster) DeleteTopic(ctx context.Context, topic string) error {

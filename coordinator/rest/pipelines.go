@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/rollout"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
@@ -39,12 +40,21 @@ func pipelineRoutes() []route {
 		},
 		{
 			method: http.MethodPut, path: one, handle: putPipeline, in: api.PipelineSpec{}, out: ok(api.Pipeline{}),
+			query: discardParams,
 			about: "Create or change a pipeline. Its plan says which tables the change loads.",
 		},
 		{
 			method: http.MethodDelete, path: one, handle: deletePipeline, out: ok(api.DeletedPipeline{}),
-			query: []param{{name: "clean", boolean: true, about: "true: also remove its slots, publications and topics."}},
-			about: "Delete a pipeline with its connectors. The copied tables stay.",
+			query: []param{
+				{name: string(api.Clean), boolean: true, about: "true: also remove its topics."},
+				{name: string(api.KeepSlots), boolean: true, about: "true: leave its slots and publications."},
+			},
+			about: "Delete a pipeline with its connectors, slots and publications. The copied tables stay.",
+		},
+		{
+			method: http.MethodGet, path: api.Prefix + "/abandoned-slots", handle: listAbandonedSlots,
+			out:   ok([]api.Leftover{}),
+			about: "The slots of Millrace that no connector uses, on the servers of all sources.",
 		},
 		{
 			method: http.MethodGet, path: one + "/status", handle: pipelineStatus, out: ok(api.PipelineStatus{}),
@@ -57,6 +67,7 @@ func pipelineRoutes() []route {
 		},
 		{
 			method: http.MethodPost, path: one + "/reload", handle: reloadPipeline, out: ok(api.Pipeline{}),
+			query: discardParams,
 			about: "Replace the connectors and topics of a pipeline, and load all tables again.",
 		},
 		{
@@ -104,7 +115,7 @@ func createPipeline(s *Server, r *http.Request) (int, any, error) {
 	if err := body(r, &spec); err != nil {
 		return 0, nil, err
 	}
-	out, err := s.opts.Herder.Pipelines().Rollout.Put(r.Context(), spec, true)
+	out, err := s.opts.Herder.Pipelines().Rollout.Put(r.Context(), spec, rollout.PutOptions{CreateOnly: true})
 	return http.StatusCreated, out, err
 }
 
@@ -146,14 +157,28 @@ func putPipeline(s *Server, r *http.Request) (int, any, error) {
 	if spec.Name = cmp.Or(spec.Name, seg(r, 3)); spec.Name != seg(r, 3) {
 		return 0, nil, fault.New(fault.Invalid, "The body names pipeline %s, but the path names %s", spec.Name, seg(r, 3))
 	}
-	out, err := s.opts.Herder.Pipelines().Rollout.Put(r.Context(), spec, false)
+	options := rollout.PutOptions{DiscardsWaiting: hasOption(r, api.DiscardWaiting)}
+	out, err := s.opts.Herder.Pipelines().Rollout.Put(r.Context(), spec, options)
 	return http.StatusOK, out, err
 }
 
 func deletePipeline(s *Server, r *http.Request) (int, any, error) {
-	clean := strings.EqualFold(r.URL.Query().Get("clean"), "true")
-	out, err := s.opts.Herder.Pipelines().Rollout.Delete(r.Context(), seg(r, 3), clean)
+	removal := rollout.Removal{Clean: hasOption(r, api.Clean), KeepsSlots: hasOption(r, api.KeepSlots)}
+	out, err := s.opts.Herder.Pipelines().Rollout.Delete(r.Context(), seg(r, 3), removal)
 	return http.StatusOK, out, err
+}
+
+var discardParams = []param{{
+	name: string(api.DiscardWaiting), boolean: true,
+	about: "true: give up the waiting changes that a target needs, if they cannot be delivered first.",
+}}
+
+func hasOption(r *http.Request, option api.PipelineOption) bool {
+	return strings.EqualFold(r.URL.Query().Get(string(option)), "true")
+}
+
+func listAbandonedSlots(s *Server, r *http.Request) (int, any, error) {
+	return http.StatusOK, s.opts.Herder.Pipelines().Rollout.Abandoned(r.Context()), nil
 }
 
 func pipelineStatus(s *Server, r *http.Request) (int, any, error) {
@@ -202,7 +227,7 @@ func resumePipeline(s *Server, r *http.Request) (int, any, error) {
 }
 
 func reloadPipeline(s *Server, r *http.Request) (int, any, error) {
-	out, err := s.opts.Herder.Pipelines().Rollout.Reload(r.Context(), seg(r, 3))
+	out, err := s.opts.Herder.Pipelines().Rollout.Reload(r.Context(), seg(r, 3), hasOption(r, api.DiscardWaiting))
 	return http.StatusOK, out, err
 }
 

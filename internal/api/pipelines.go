@@ -36,9 +36,13 @@ type PipelineSpec struct {
 	Reports []PipelineTarget `json:"reports,omitempty" yaml:"reports,omitempty"`
 	// Verify sets the comparison and repair in the background.
 	Verify *VerifySettings `json:"verify,omitempty" yaml:"verify,omitempty"`
-	// Retention is how long Kafka keeps the records that all readers have passed, such as 24h, or off.
-	// If all sources are databases, the default is an hour.
+	// Retention is how long Kafka keeps delivered records, such as 24h. With off, that is the
+	// brokers' default retention. The default is an hour if all sources are databases, and
+	// otherwise off.
 	Retention string `json:"retention,omitempty" yaml:"retention,omitempty"`
+	// MaxBacklog is the size of the records that may wait in Kafka for one target, before
+	// compression. Their source then waits. The default is 10GB.
+	MaxBacklog string `json:"max_backlog,omitempty" yaml:"max_backlog,omitempty"`
 	// ConfirmCalls makes a MySQL or PostgreSQL source wait for pipeline confirm before it reloads a table
 	// with more rows through a function, as after a schema change. 0 means never.
 	ConfirmCalls int64 `json:"confirm_calls,omitempty" yaml:"confirm_calls,omitempty"`
@@ -466,6 +470,8 @@ type TableAction struct {
 	Action string `json:"action" enum:"add,remove,pause,resume,reload,approve"`
 	// Table is schema.name, or a name that only one schema has.
 	Table string `json:"table"`
+	// DiscardWaiting lets remove give up the table's changes that a target still needs.
+	DiscardWaiting bool `json:"discard_waiting,omitempty"`
 	// Calls, in the response to add and reload, has the rows that go through functions.
 	Calls []PlannedCalls `json:"calls,omitempty"`
 }

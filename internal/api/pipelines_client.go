@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"strconv"
 	"time"
 
 	"github.com/millrace/millrace/internal/api/fault"
@@ -12,6 +11,45 @@ import (
 )
 
 func pipelinePath(name string) string { return Prefix + "/pipelines/" + url.PathEscape(name) }
+
+// PipelineOption names a parameter of the requests that change or delete a pipeline.
+type PipelineOption string
+
+const (
+	// DiscardWaiting lets an edit or reload give up the changes that it cannot deliver first.
+	DiscardWaiting PipelineOption = "discard_waiting"
+	// KeepSlots makes a deletion leave the sources' slots and publications.
+	KeepSlots PipelineOption = "keep_slots"
+	// Clean makes a deletion also remove the topics, and the slots of unknown origin.
+	Clean PipelineOption = "clean"
+)
+
+// If returns the option if a condition holds, and otherwise one without effect.
+func (o PipelineOption) If(isSet bool) PipelineOption {
+	if isSet {
+		return o
+	}
+	return ""
+}
+
+func withOptions(path string, options []PipelineOption) string {
+	query := url.Values{}
+	for _, o := range options {
+		if o != "" {
+			query.Set(string(o), "true")
+		}
+	}
+	if len(query) == 0 {
+		return path
+	}
+	return path + "?" + query.Encode()
+}
+
+// AbandonedSlots lists the slots of Millrace that no connector uses, on the servers of all sources.
+func (c *Client) AbandonedSlots(ctx context.Context) (out []Leftover, err error) {
+	err = c.Do(ctx, http.MethodGet, Prefix+"/abandoned-slots", nil, &out)
+	return out, err
+}
 
 // Pipelines lists all pipelines.
 func (c *Client) Pipelines(ctx context.Context) (out *Pipelines, err error) {
@@ -38,14 +76,19 @@ func (c *Client) CreatePipeline(ctx context.Context, spec PipelineSpec) (out *Pi
 }
 
 // PutPipeline creates or changes a pipeline.
-func (c *Client) PutPipeline(ctx context.Context, spec PipelineSpec) (out *Pipeline, err error) {
-	err = c.Do(ctx, http.MethodPut, pipelinePath(spec.Name), spec, &out)
+func (c *Client) PutPipeline(
+	ctx context.Context, spec PipelineSpec, options ...PipelineOption,
+) (out *Pipeline, err error) {
+	err = c.Do(ctx, http.MethodPut, withOptions(pipelinePath(spec.Name), options), spec, &out)
 	return out, err
 }
 
-// DeletePipeline deletes a pipeline. With clean it also removes its slots, publications and topics.
-func (c *Client) DeletePipeline(ctx context.Context, name string, clean bool) (out *DeletedPipeline, err error) {
-	err = c.Do(ctx, http.MethodDelete, pipelinePath(name)+"?clean="+strconv.FormatBool(clean), nil, &out)
+// DeletePipeline deletes a pipeline with its slots and publications. clean is the option Clean.
+func (c *Client) DeletePipeline(
+	ctx context.Context, name string, clean bool, options ...PipelineOption,
+) (out *DeletedPipeline, err error) {
+	options = append([]PipelineOption{Clean.If(clean)}, options...)
+	err = c.Do(ctx, http.MethodDelete, withOptions(pipelinePath(name), options), nil, &out)
 	return out, err
 }
 
@@ -66,8 +109,10 @@ func (c *Client) ResumePipeline(ctx context.Context, name string) error {
 }
 
 // ReloadPipeline replaces a pipeline's connectors and topics, and loads all tables again.
-func (c *Client) ReloadPipeline(ctx context.Context, name string) (out *Pipeline, err error) {
-	err = c.Do(ctx, http.MethodPost, pipelinePath(name)+"/reload", nil, &out)
+func (c *Client) ReloadPipeline(
+	ctx context.Context, name string, options ...PipelineOption,
+) (out *Pipeline, err error) {
+	err = c.Do(ctx, http.MethodPost, withOptions(pipelinePath(name)+"/reload", options), nil, &out)
 	return out, err
 }
 

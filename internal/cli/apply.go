@@ -38,7 +38,7 @@ func (s step) subject() string { return cmp.Or(s.Connector, "pipeline "+s.Pipeli
 
 func newApplyCommand(c *client) *cobra.Command {
 	var path string
-	var dry, prune bool
+	var dry, prune, discards bool
 	cmd := &cobra.Command{
 		Use: "apply -f DIR|FILE", Short: "Make pipelines and connectors match files",
 		Args: func(_ *cobra.Command, args []string) error {
@@ -59,12 +59,13 @@ func newApplyCommand(c *client) *cobra.Command {
 			if err := c.show(cmd, steps, func(w io.Writer) { showPlan(w, steps) }); err != nil || dry {
 				return err
 			}
-			return c.carryOut(cmd, steps)
+			return c.carryOut(cmd, steps, discards)
 		},
 	}
 	cmd.Flags().StringVarP(&path, "file", "f", "", "Directory with files of pipelines and connectors, or one file.")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "Only validate, and show what would change.")
 	cmd.Flags().BoolVar(&prune, "prune", false, "Delete pipelines and connectors that have no file in the directory.")
+	addDiscardFlag(cmd, &discards)
 	_ = cmd.MarkFlagRequired("file")
 	return cmd
 }
@@ -243,7 +244,7 @@ func showPlan(w io.Writer, steps []step) {
 
 // carryOut does what the plan says and tells each step on the error output. It goes on after a failure: the others do not depend on it,
 // and a second run does what is left.
-func (c *client) carryOut(cmd *cobra.Command, steps []step) error {
+func (c *client) carryOut(cmd *cobra.Command, steps []step, discards bool) error {
 	var failed []error
 	for _, s := range steps {
 		var err error
@@ -251,7 +252,7 @@ func (c *client) carryOut(cmd *cobra.Command, steps []step) error {
 		case s.Action == "unchanged":
 			continue
 		case s.Pipeline != "":
-			err = c.applyPipeline(cmd, s)
+			err = c.applyPipeline(cmd, s, discards)
 		case s.Action == "create":
 			_, err = c.api().CreateIn(cmd.Context(), s.want.state, s.Connector, s.want.config)
 		case s.Action == "change":

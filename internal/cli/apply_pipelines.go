@@ -83,7 +83,7 @@ func (c *client) prunePipelines(ctx context.Context, steps []step, have map[stri
 	return steps, nil
 }
 
-func (c *client) applyPipeline(cmd *cobra.Command, s step) error {
+func (c *client) applyPipeline(cmd *cobra.Command, s step, discards bool) error {
 	if s.Action == "delete" {
 		deleted, err := c.api().DeletePipeline(cmd.Context(), s.Pipeline, false)
 		if err == nil {
@@ -91,7 +91,7 @@ func (c *client) applyPipeline(cmd *cobra.Command, s step) error {
 		}
 		return err
 	}
-	stored, err := c.api().PutPipeline(cmd.Context(), s.spec)
+	stored, err := c.api().PutPipeline(cmd.Context(), s.spec, api.DiscardWaiting.If(discards))
 	if err == nil {
 		showLeftovers(cmd.ErrOrStderr(), stored.Leftovers)
 	}

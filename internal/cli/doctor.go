@@ -51,7 +51,9 @@ func newDoctorCommand(c *client) *cobra.Command {
 	var trial bool
 	cmd := &cobra.Command{
 		Use: "doctor", Short: "Find problems of the cluster and its brokers, with fixes", Args: cobra.NoArgs,
-		Long: "Check the cluster's quorum and workers, each node's clock, disk and connections to the\nothers, the connectors (failures, stalls, findings, rejected records), and the Kafka brokers,\nto which this machine connects.\n" + doctorExit,
+		Long: "Check the cluster's quorum and workers, each node's clock, disk and connections to the\n" +
+			"others, the connectors (failures, stalls, findings, rejected records), abandoned slots on\n" +
+			"their servers, and the Kafka brokers, to which this machine connects.\n" + doctorExit,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			whole := cmd.Context()
 			ctx, cancel := context.WithTimeout(whole, 30*time.Second)
@@ -61,6 +63,7 @@ func newDoctorCommand(c *client) *cobra.Command {
 			if cluster != nil {
 				list = append(list, withoutCodes(c.examineNodes(ctx, cluster))...)
 				list = append(list, c.examineConnectors(ctx)...)
+				list = append(list, c.examineSlots(ctx)...)
 			}
 			ctx, cancel = context.WithTimeout(whole, 30*time.Second)
 			defer cancel()
@@ -129,6 +132,15 @@ func (c *client) examineCluster(ctx context.Context) (list []finding, k *api.Clu
 		})
 	}
 	return list, k
+}
+
+// examineSlots names the abandoned slots on the servers of the cluster's sources.
+func (c *client) examineSlots(ctx context.Context) (list []codedFinding) {
+	slots, _ := c.api().AbandonedSlots(ctx) // examineCluster reports a cluster that does not answer
+	for _, slot := range slots {
+		list = append(list, codedFinding{finding{minor, "sources", slot.Message, slot.Fix}, connectors.CodeLeftover})
+	}
+	return list
 }
 
 func (c *client) examineBrokers(cmd *cobra.Command, brokers []string, trial bool) (list []finding) {

@@ -109,11 +109,12 @@ func pipelineGetCommand(c *client) *cobra.Command {
 }
 
 func pipelineDeleteCommand(c *client) *cobra.Command {
-	var clean bool
+	var clean, keepSlots bool
 	cmd := &cobra.Command{
-		Use: "delete NAME", Short: "Delete a pipeline; the copied tables stay", Args: cobra.ExactArgs(1),
+		Use: "delete NAME", Short: "Delete a pipeline with its slots; the copied tables stay",
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			deleted, err := c.api().DeletePipeline(cmd.Context(), args[0], clean)
+			deleted, err := c.api().DeletePipeline(cmd.Context(), args[0], clean, api.KeepSlots.If(keepSlots))
 			if err != nil {
 				return err
 			}
@@ -124,18 +125,27 @@ func pipelineDeleteCommand(c *client) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&clean, "clean", false,
-		"Also remove its replication slots, publications and topics. Otherwise the command lists them.")
+		"Also remove its topics. Otherwise the command lists them.")
+	cmd.Flags().BoolVar(&keepSlots, "keep-slots", false,
+		"Leave its replication slots and publications. The source then keeps its log until you drop them.")
 	return cmd
 }
 
+// addDiscardFlag adds the flag of the commands that can end the way of waiting changes.
+func addDiscardFlag(cmd *cobra.Command, discards *bool) {
+	cmd.Flags().BoolVar(discards, "discard-waiting", false,
+		"Give up the waiting changes that a target needs, if they cannot be delivered first.")
+}
+
 func pipelineReloadCommand(c *client) *cobra.Command {
-	return &cobra.Command{
+	var discards bool
+	cmd := &cobra.Command{
 		Use: "reload NAME", Short: "Load all tables again, for example after lost records", Args: cobra.ExactArgs(1),
 		Long: "Load all tables again, through new connectors. Targets of events keep their place.\n" +
 			"Kafka loses the delivered changes, so no replay reaches back before a reload.\n" +
-			"Changes that still wait in Kafka for a copy are discarded, so a history copy lacks their versions.",
+			"Waiting changes that no load can replace are delivered first, or the reload is refused.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p, err := c.api().ReloadPipeline(cmd.Context(), args[0])
+			p, err := c.api().ReloadPipeline(cmd.Context(), args[0], api.DiscardWaiting.If(discards))
 			if err != nil {
 				return err
 			}
@@ -146,6 +156,8 @@ func pipelineReloadCommand(c *client) *cobra.Command {
 			})
 		},
 	}
+	addDiscardFlag(cmd, &discards)
+	return cmd
 }
 
 func pipelineStateCommand(c *client, verb, short string, call func(*api.Client, context.Context, string) error,
@@ -174,10 +186,12 @@ func pipelineTableCommand(c *client) *cobra.Command {
 		{"Approve a new table, or the new columns of a table, with on_new: hold", "approved"},
 	} {
 		verb := strings.ToLower(strings.Fields(action.short)[0])
-		cmd.AddCommand(&cobra.Command{
+		var discards bool
+		sub := &cobra.Command{
 			Use: verb + " PIPELINE TABLE", Short: action.short, Args: cobra.ExactArgs(2),
 			RunE: func(cmd *cobra.Command, args []string) error {
-				done, err := c.api().ChangeTable(cmd.Context(), args[0], api.TableAction{Action: verb, Table: args[1]})
+				in := api.TableAction{Action: verb, Table: args[1], DiscardWaiting: discards}
+				done, err := c.api().ChangeTable(cmd.Context(), args[0], in)
 				if err != nil {
 					return err
 				}
@@ -186,7 +200,11 @@ func pipelineTableCommand(c *client) *cobra.Command {
 					showPlannedCalls(w, done.Calls)
 				})
 			},
-		})
+		}
+		if verb == "remove" {
+			addDiscardFlag(sub, &discards)
+		}
+		cmd.AddCommand(sub)
 	}
 	return cmd
 }

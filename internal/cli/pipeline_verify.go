@@ -102,7 +102,7 @@ func printNextStep(w io.Writer, name string, prepared bool, result *api.Check) {
 	}
 	say(w, "\nThe target is ready%s, and the pipeline is paused. Start the application on the target.\n"+
 		"Do not resume or change the pipeline afterwards: a reload would remove the new rows.\n"+
-		"The source may keep its log until you run: millrace pipeline delete %s --clean\n",
+		"To remove the pipeline, run: millrace pipeline delete %s --clean\n",
 		readyLimit(result.Objects), name)
 	if result.Reverse != "" {
 		say(w, "Pipeline %s copies all new writes back to the source. To return, cut that pipeline over.\n",

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit/fixture"
+	"github.com/millrace/millrace/internal/pipeline/backlog"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/expansion"
 	"github.com/millrace/millrace/internal/pipeline/revision"
@@ -139,6 +140,14 @@ func (*memoryCluster) Report(string) stored.Report { return stored.Report{} }
 
 func (*memoryCluster) Readers(string) []string { return nil }
 
+func (*memoryCluster) ConnectorConfigs() []map[string]string { return nil }
+
+func (*memoryCluster) ExpireTopic(context.Context, string) error { return nil }
+
+func (*memoryCluster) Backlog(context.Context, *stored.Pipeline) (backlog.State, error) {
+	return backlog.State{}, nil
+}
+
 func (*memoryCluster) TopicPrefix() string { return "millrace." }
 
 func (*memoryCluster) StateTopic(connector string) string { return connector + ".state" }
@@ -196,7 +205,7 @@ func TestNewLeaderFinishesChanges(t *testing.T) {
 			return NewService(c).Rollout.ReplacePart(t.Context(), c.pipeline(), "dw")
 		},
 		"delete": func(c *memoryCluster) error {
-			_, err := NewService(c).Rollout.Delete(t.Context(), "p", false)
+			_, err := NewService(c).Rollout.Delete(t.Context(), "p", rollout.Removal{})
 			return err
 		},
 	}
@@ -319,6 +328,16 @@ type reportingCluster struct {
 	signals []string
 	token   int64
 	lags    bool
+	// backlogErr is the error of Backlog.
+	backlogErr error
+}
+
+func (c *reportingCluster) Stop(ctx context.Context, name string) error {
+	return c.SetConnectorState(ctx, name, stored.Stopped)
+}
+
+func (c *reportingCluster) Backlog(context.Context, *stored.Pipeline) (backlog.State, error) {
+	return backlog.State{}, c.backlogErr
 }
 
 func (c *reportingCluster) Signal(_ context.Context, _ string, signal api.Signal) error {
@@ -344,15 +363,19 @@ func TestResumedChangeRepeatsHandOver(t *testing.T) {
 		p := fixture.Healing(t, `{pipeline: p, sources: [{name: in, url: 'webhook://u:${env:UNSET_IN_TESTS}@localhost:1/t'}],
 			targets: [{name: dw, url: 'postgres://u:${env:UNSET_IN_TESTS}@dw/copy'}]}`)
 		p.Members[0].State, p.Members[1].State = stored.Running, stored.Running
-		c := &reportingCluster{memoryCluster: &memoryCluster{t: t, writesLeft: 2}}
+		c := &reportingCluster{memoryCluster: &memoryCluster{t: t, writesLeft: 3}}
 		c.put(p)
 		if err := NewService(c).Rollout.ReplacePart(t.Context(), p, "dw"); err == nil || !rollout.IsStopped(c.pipeline()) {
 			t.Fatalf("the change has ended with %v", err)
 		}
-		c.writesLeft, c.signals = -1, nil
-		err := NewService(c).Rollout.FinishChange(t.Context(), "p")
-		if err != nil || c.pipeline().Member("p.dw.id").Name != "" || !slices.Contains(c.signals, connectors.SyncSignal) {
-			t.Errorf("%v, after the signals %q", err, c.signals)
+		c.writesLeft = -1
+		for _, failure := range []error{errors.New("no broker answers"), nil} {
+			c.backlogErr = failure
+			err := NewService(c).Rollout.FinishChange(t.Context(), "p")
+			isReplaced := c.pipeline().Member("p.dw.id").Name == ""
+			if isKnown := c.backlogErr == nil; (err == nil) != isKnown || isReplaced != isKnown {
+				t.Errorf("the backlog is known: %v; the sink is replaced: %v; %v", isKnown, isReplaced, err)
+			}
 		}
 	})
 }

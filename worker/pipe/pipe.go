@@ -167,7 +167,7 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 	defer func() { done(err) }()
 	topics := runner.NewTopics(admin, d.Settings.Creation)
 	if d.Pipeline != "" {
-		if err := topics.EnsureStream(ctx, o.Output); err != nil {
+		if err := topics.EnsureTrimmed(ctx, o.Output); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,12 @@ func (t *Topics) EnsureStream(ctx context.Context, topic string) error {
 	return t.ensureOrdered(ctx, topic, kafka.StreamTopicConfig())
 }
 
+// EnsureTrimmed is EnsureStream for a pipeline's topic, whose records stay until the leader deletes
+// them.
+func (t *Topics) EnsureTrimmed(ctx context.Context, topic string) error {
+	return t.ensureOrdered(ctx, topic, kafka.PipelineTopicConfig())
+}
+
 // EnsureLog is EnsureStream for a topic whose records stay until the task deletes them.
 func (t *Topics) EnsureLog(ctx context.Context, topic string) error {
 	return t.ensureOrdered(ctx, topic, kafka.LogTopicConfig())

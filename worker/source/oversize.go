@@ -15,12 +15,11 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/contracts"
-	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/worker/pipe"
 )
 
-// A row that Kafka refuses must not stop the other tables of a stream, and it cannot wait in Kafka.
-// So the source leaves it out, and stores a finding with the same offset.
+// A row that Kafka refuses cannot wait in Kafka, so it waits in the source's log: the task stops
+// before it, and tries again. A stored note can also list rows that were left out, until a later
+// change or a reload replaces them.
 
 const (
 	checkOversized = "oversized rows"
@@ -54,7 +53,7 @@ func (l *loop) loadOversized(ctx context.Context) error {
 	return err
 }
 
-// oversizedChange returns the change of a record that the task may leave out, or nil.
+// oversizedChange returns the change of a record that must wait if it is too large, or nil.
 func (l *loop) oversizedChange(r *record.Record) *record.ChangeEvent {
 	if c, ok := r.Value.(*record.ChangeEvent); ok && l.stream.takes() && !l.Settings.Dead.TolerateAll {
 		return c
@@ -63,7 +62,8 @@ func (l *loop) oversizedChange(r *record.Record) *record.ChangeEvent {
 }
 
 // addOversized handles a change that is too large for the stream topic. Without its large old
-// values it may fit, as it must when a user deletes or shortens the value.
+// values it may fit, as it must when a user deletes or shortens the value. Otherwise the task
+// retries.
 func (l *loop) addOversized(
 	ctx context.Context, b *bundle, r *record.Record, c *record.ChangeEvent, cause error,
 ) error {
@@ -76,24 +76,20 @@ func (l *loop) addOversized(
 		change.Before, smaller.Value = before, &change
 		return l.add(ctx, b, &smaller)
 	}
-	omitted := kafka.Fetched{Headers: l.stream.headers}
-	b.msgs = append(b.msgs, pipe.Omissions(&l.Settings, l.stream.topic, &omitted, "is too large for Kafka")...)
 	row := c.After
 	if row == nil {
 		row = c.Before
 	}
-	next := oversized{Key: l.keyLabel(c.Table, row)}
+	column, bytes := "", 0
 	for i, d := range row {
-		if len(d.B) > next.Bytes {
-			next.Column, next.Bytes = c.Table.Columns[i].Name, len(d.B)
+		if len(d.B) > bytes {
+			column, bytes = c.Table.Columns[i].Name, len(d.B)
 		}
 	}
-	last, known := l.oversized[l.stream.table]
-	next.NeedsReload = last.NeedsReload || known && last.Key != next.Key || len(key) == 0 ||
-		len(next.Key) == keyShownMax || c.Before != nil && l.keyLabel(c.Table, c.Before) != next.Key
-	l.oversized[l.stream.table] = next
-	l.storeOversized(b)
-	return nil
+	err := configdef.Errorf("the source waits at the row (%s) of table %s, whose column %s has %d bytes: %w. "+
+		"Or leave the column out with %s, or skip such rows with %s=all", l.keyLabel(c.Table, row), l.stream.table,
+		column, bytes, cause, configdef.Ref("column.exclude.list"), configdef.Ref("errors.tolerance"))
+	return connectors.Retriable(connectors.WithCode(err, connectors.CodeRowTooLarge, ""))
 }
 
 func withoutLargeValues(row record.Row, key []int) (_ record.Row, shortened bool) {

@@ -122,6 +122,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 	d.Progress.NoteSource("", d.Connector)
 	var lost *lostLog
 	var marks *marker
+	brake := newBrake(d)
 	if err := d.Open(func(tc connectors.TaskContext) error {
 		if tc.Gaps != nil {
 			marks = &marker{reloads: map[string]guard.Mark{}}
@@ -134,13 +135,14 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 		return task.Open(ctx, connectors.SourceContext{
 			TaskContext: tc, Cluster: topics, Whole: d.Settings.Whole || stream != nil,
 			Offset: stored.of, Peers: peersOf(d, admin), State: kept.opener(d, admin), Loads: pacer.forConnector(),
+			MustWait: brake.applies,
 		})
 	}); err != nil {
 		return err
 	}
 	opened()
 	d.Live.Started()
-	d.Signals.Set(parking.Signals(task))
+	d.Signals.Set(brake.before(parking.Signals(task)))
 	defer d.Signals.Set(nil)
 
 	l := &loop{
@@ -151,6 +153,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 		marker:   marks,
 		parking:  parking,
 		pacer:    pacer,
+		brake:    brake,
 		enc:      enc,
 		group:    grouper(enc),
 		dead:     dead,
@@ -259,6 +262,7 @@ type loop struct {
 
 	// lostLog is nil unless a target takes whole transactions.
 	lostLog *lostLog
+	brake   *brake
 	// marker is nil outside a pipeline.
 	marker *marker
 	// oversized has the tables with a row that was left out; owned by poll.
@@ -291,6 +295,9 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 				return err
 			}
 			if err := l.retryParked(ctx, out); err != nil {
+				return err
+			}
+			if err := l.awaitTargets(ctx, out); err != nil {
 				return err
 			}
 			l.pacer.setQueued(l.parking.Backlog())
@@ -330,6 +337,9 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 		}
 		l.isBacklogInSteps.Store(l.function != nil && len(batch.Records) >= backlogRecords && !l.function.IsSlow())
 		b, err := l.convert(ctx, batch)
+		if err == nil && b.hasLoadedRows() {
+			l.brake.noteLoad()
+		}
 		isUnpaced := err == nil && l.pacer != nil && b.done == nil && !within && b.hasLoadedRows()
 		if err == nil {
 			err = l.through(ctx, b)

@@ -41,10 +41,14 @@ func openStream(ctx context.Context, d runner.Deps, topics *runner.Topics) (*str
 	if d.Tasks > 1 && !d.Settings.Helpers {
 		return nil, fmt.Errorf("%s keeps the order of only one task: set tasks.max=1", connectors.StreamTopicKey)
 	}
+	ensure := topics.EnsureStream
+	if d.Pipeline != "" {
+		ensure = topics.EnsureTrimmed
+	}
 	return &stream{
 		topic: d.Settings.Stream, open: d.Task == 0, prefix: d.Config["topic.prefix"],
 		heartbeats: cmp.Or(d.Config["topic.heartbeat.prefix"], "__debezium-heartbeat"),
-	}, topics.EnsureStream(ctx, d.Settings.Stream)
+	}, ensure(ctx, d.Settings.Stream)
 }
 
 // convertStream converts records in runs of one table. It notes the table first, because transforms can hide it.

@@ -37,7 +37,8 @@ func (k *pipelines) list(ctx context.Context) ([]resource, error) {
 	return out, nil
 }
 
-// remove also removes slots and topics, because an abandoned slot fills its server's disk.
+// remove also removes the topics. It fails while a source cannot be freed, so the operator tries
+// again.
 func (k *pipelines) remove(ctx context.Context, name string) error {
 	deleted, err := k.rest.DeletePipeline(ctx, name, true)
 	if err != nil {
@@ -94,8 +95,14 @@ func (k *pipelines) put(ctx context.Context, p *v1alpha1.Pipeline) error {
 		return err
 	}
 	method, path := http.MethodPut, api.Prefix+"/pipelines/"+url.PathEscape(p.Target())
+	discards, err := k.request(ctx, p, v1alpha1.DiscardWaiting)
+	if err != nil {
+		return err
+	}
 	if missing {
 		method, path = http.MethodPost, api.Prefix+"/pipelines"
+	} else if discards == "true" {
+		path += "?" + string(api.DiscardWaiting) + "=true"
 	}
 	var stored api.Pipeline
 	if err := k.rest.Do(ctx, method, path, body, &stored); err != nil {
@@ -110,6 +117,9 @@ func (k *pipelines) put(ctx context.Context, p *v1alpha1.Pipeline) error {
 	}
 	for _, left := range stored.Leftovers {
 		k.tell(p, "Warning", "Leftover", left.Message+" "+left.Fix)
+	}
+	if discards != "" { // it must not apply to a later edit
+		return k.finish(ctx, p, v1alpha1.DiscardWaiting, discards)
 	}
 	return nil
 }

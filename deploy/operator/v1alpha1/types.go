@@ -15,6 +15,9 @@ const Group = "millrace.github.io"
 const (
 	// Adopt is "true" to take over a connector or function that exists.
 	Adopt = Group + "/adopt"
+	// DiscardWaiting is "true" to let a pipeline's refused edit give up the changes that it cannot
+	// deliver first.
+	DiscardWaiting = Group + "/discard-waiting"
 	// Restart is all or failed.
 	Restart = Group + "/restart"
 	// Offsets is list, reset, or JSON of offsets to set, in the form that list writes.

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
@@ -98,20 +101,30 @@ func TestLostLogIsRepaired(t *testing.T) {
 	}
 }
 
-func TestOversizedRowStopsNoOther(t *testing.T) {
+func TestOversizedRowWaits(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	r := startCopy(t, postgresDatabase(t, "REPLICATION"), "?topic.creation.default.max.message.bytes=100000",
 		"CREATE TABLE t(id int PRIMARY KEY, body text)", "ALTER TABLE t REPLICA IDENTITY FULL")
 	r.write("INSERT INTO t SELECT 7, string_agg(md5(i::text), '') FROM generate_series(1, 10000) i",
 		"INSERT INTO t VALUES (8, 'small')")
-	r.await("the other row", func() bool { return len(r.rowsOf("t")) == 1 })
-	r.Kill()
-	r.start()
 	problem := r.awaitProblem(connectors.CodeRowTooLarge)
 	if text := fmt.Sprint(problem); !strings.Contains(text, "id=7") || !strings.Contains(text, "body has 320000 bytes") {
 		t.Errorf("the problem is %s", text)
 	}
-	r.write("UPDATE t SET body='shortened' WHERE id=7")
+	if out, err := r.pipeline("wait", "copy", "--timeout", "2s").CombinedOutput(); err == nil {
+		t.Errorf("wait succeeds without the row: %s", out)
+	}
+	client, err := kgo.NewClient(kgo.SeedBrokers(r.embeddedKafka().Brokers...))
+	check(t, err)
+	defer client.Close()
+	raise := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	limit := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: "max.message.bytes", Value: new("1000000")}
+	raise.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: r.streamOf("copy"),
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{limit},
+	}}
+	_, err = raise.RequestWith(t.Context(), client)
+	check(t, err)
 	r.requireEqual("copy", r.source, r.tg)
 }

@@ -43,7 +43,7 @@ func TestSkipForOneTarget(t *testing.T) {
 	n.awaitStatus("p", "public.a one: streaming")
 
 	const mask = `{mapping: "row.change('status', 'masked')"}`
-	warns("public.a wait for the target. It never gets", file("", "tables: [b]"))
+	warns("Changes of public.a still wait in Kafka", file("", "tables: [b]"))
 	n.apply(file(mask, ""))
 	n.wait("p")
 	says("masked", "topic", "tail", "two", "--from-beginning", "--follow=false")

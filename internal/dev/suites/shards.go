@@ -243,7 +243,7 @@ var pipelineShards = []suite{
 		tests: selection{
 			systest: "TestPipelineLosesRecords",
 			pipelinetest: `
-				TestIncidents TestRandomIncidents TestLostLogIsRepaired TestOversizedRowStopsNoOther TestOlderDumpAsks
+				TestIncidents TestRandomIncidents TestLostLogIsRepaired TestOversizedRowWaits TestOlderDumpAsks
 				TestRestoredTarget TestEmptiedSQLCopy TestRestoredTargetWithoutRepairs TestInterruptedChanges
 				TestCopyRecoversWhenItsTriggerIsDropped TestTablesHaveOneOwner TestSinkWithItsStateObeysTheRecord
 				TestCopyEmptiedDuringFirstComparison`,
@@ -329,6 +329,13 @@ var pipelineShards = []suite{
 			TestTruncationInAllPartitions TestKeyOfSharedStep TestURLsArriveAsWritten
 			TestTraceMissingRow TestTraceUnsentMail TestTraceThroughSteps TestBusyReceivers TestQueuesDown
 			TestRejectedRows TestManyRejectedRows TestSkipForOneTarget TestCopyLacksSkippedChange`},
+	},
+	{
+		name: "undelivered", subject: "changes that wait in Kafka, and the removal of pipelines",
+		tests: selection{pipelinetest: `
+			TestRemovalFreesTheSource TestRestoredSourceKeepsTheBacklog TestEditsDeliverFirst
+			TestWebhookWaitsAtItsLimit TestReloadPassesAWaitingSource TestOnlyMillraceTrimsItsTopics
+			TestSourceWaitsForUnlimitedRetention`},
 	},
 	{
 		name: "edits", subject: "edits, reloads and replays beside targets of events",

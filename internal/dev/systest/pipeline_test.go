@@ -106,7 +106,7 @@ func TestPipelineLife(t *testing.T) {
 	u.operatesOneTable()
 	u.addsRouteAndSteps()
 
-	u.runs("pipeline delete shop", "pg_drop_replication_slot", "Topic millrace.shop.source", "-state")
+	u.runs("pipeline delete shop --keep-slots", "pg_drop_replication_slot", "Topic millrace.shop.source", "-state")
 	u.writes("DELETE FROM orders WHERE id = 1")
 	u.runs("pipeline create shop"+ends, "the load replaces their rows")
 	u.finds("orders", "b")

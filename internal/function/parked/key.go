@@ -91,15 +91,3 @@ func HeldRow(notes map[string]json.RawMessage, topics []string, table string) (r
 	}
 	return "", 0
 }
-
-// HoldsChanges reports whether a sink's notes have a held table or a parked key in some topics.
-func HoldsChanges(notes map[string]json.RawMessage, topics []string) bool {
-	for name, value := range notes {
-		place, isTable := strings.CutPrefix(name, TableNote)
-		topic, _, _ := strings.Cut(place, "/")
-		if isTable && slices.Contains(topics, topic) && decodeSinkTable(value).OpenHold() != nil {
-			return true
-		}
-	}
-	return len(QueuesOfSink(notes, topics)) > 0
-}

@@ -151,7 +151,7 @@ func reverseSpec(p *stored.Pipeline, copies planning.Copies) (back api.PipelineS
 	verify := *cmp.Or(p.Spec.Verify, &api.VerifySettings{})
 	verify.Repair = new(false)
 	back = api.PipelineSpec{
-		Name: name, Verify: &verify, Retention: p.Spec.Retention,
+		Name: name, Verify: &verify, Retention: p.Spec.Retention, MaxBacklog: p.Spec.MaxBacklog,
 		Sources: []api.PipelineSource{{URL: from, Config: fromKeys}},
 		Targets: []api.PipelineTarget{{
 			URL: to, Config: definition.Merge(toKeys, keepsSchema), OnExisting: definition.OnExistingAdopt,

@@ -90,7 +90,7 @@ func Define(spec api.PipelineSpec) (*Definition, error) {
 		checkCount("routes", len(spec.Routes), 0, routesMax), checkSelection("tables", spec.Tables),
 		checkPatterns("exclude", spec.Exclude), each("paused", spec.Paused, checkPaused),
 		checkText("shard_column", spec.ShardColumn), checkVerify(spec.Verify), checkApproved(spec),
-		checkConfirmCalls(spec.ConfirmCalls),
+		checkConfirmCalls(spec.ConfirmCalls), checkMaxBacklog(spec.MaxBacklog),
 		checkRetention(spec.Retention), checkCount("protect", len(spec.Protect), 0, routesMax),
 		each("protect", spec.Protect, checkProtected), CheckChoice("enums", spec.Enums, EnumNames, EnumNumbers),
 	); err != nil {

@@ -150,6 +150,7 @@ const (
 	ChangeChore chore = iota
 	LogChore
 	TrimChore
+	ExpiryChore
 	CorrectionChore
 	SchemaChore
 	SavedChore

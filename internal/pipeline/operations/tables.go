@@ -73,7 +73,7 @@ func (s *Operator) ChangeTable(ctx context.Context, name string, in api.TableAct
 			spec.Exclude = append(slices.Clone(spec.Exclude), definition.Literal(in.Table))
 		}
 		// These changes need no plan, so they work while a database is down.
-		if err := s.changeInPlace(ctx, spec, false); err != nil {
+		if err := s.changeInPlace(ctx, spec, false, in.DiscardWaiting); err != nil {
 			return err
 		}
 		// Users rely on the change as soon as the request ends, for example to alter a paused table.
@@ -85,7 +85,8 @@ func (s *Operator) ChangeTable(ctx context.Context, name string, in api.TableAct
 }
 
 // changeInPlace stores a spec that needs no new connectors. With plan, it first refuses one with errors.
-func (s *Operator) changeInPlace(ctx context.Context, spec api.PipelineSpec, plan bool) error {
+// With discards, it gives up the waiting changes of a removed table.
+func (s *Operator) changeInPlace(ctx context.Context, spec api.PipelineSpec, plan, discards bool) error {
 	c, err := s.reviser.Prepare(ctx, spec)
 	switch {
 	case err != nil || c.Action == api.PlanUnchanged:
@@ -98,6 +99,7 @@ func (s *Operator) changeInPlace(ctx context.Context, spec api.PipelineSpec, pla
 			return err
 		}
 	}
+	c.DiscardsWaiting = discards
 	_, err = s.rollout.CarryOut(ctx, c)
 	return err
 }
@@ -168,7 +170,7 @@ func (s *Operator) addTable(ctx context.Context, spec api.PipelineSpec, name str
 	if !definition.Selection(spec)(table) {
 		spec.Tables = append(slices.Clone(spec.Tables), definition.Literal(table))
 	}
-	return table, s.changeInPlace(ctx, spec, true)
+	return table, s.changeInPlace(ctx, spec, true, false)
 }
 
 // reloadTable orders the reload of a source's table for all targets.
@@ -219,5 +221,5 @@ func (s *Operator) approveTable(ctx context.Context, spec api.PipelineSpec, name
 	}
 	spec.Approved = maps.Clone(spec.Approved)
 	spec.Approved[table] = present[table]
-	return table, s.changeInPlace(ctx, spec, true)
+	return table, s.changeInPlace(ctx, spec, true, false)
 }

@@ -28,7 +28,10 @@ func (s *Planner) Plan(ctx context.Context, spec api.PipelineSpec) (*api.Pipelin
 	if err != nil {
 		return nil, err
 	}
-	plan := s.PlanChange(ctx, c)
+	c, plan, err := s.PlanEdit(ctx, c)
+	if err != nil {
+		return nil, err
+	}
 	s.PlanReports(ctx, c.Next.Spec, plan)
 	return plan, nil
 }

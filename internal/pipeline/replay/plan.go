@@ -26,8 +26,8 @@ const (
 
 // The reasons why a replay cannot go back further.
 const (
-	gapDeleted = "Kafka has deleted earlier records, or is about to. The pipeline's retention and the topic's " +
-		"retention.ms limit them, and pipeline reload removes them"
+	gapDeleted = "Kafka has deleted earlier records, or is about to. The pipeline's retention " +
+		"limits them, and pipeline reload removes them"
 	gapJoined   = "the target was added later, or has got new topics"
 	gapWhole    = "the target's per or tables were edited later, so earlier transactions may be incomplete"
 	gapUpstream = "a later edit has added a filter or function, removed a mask, or changed the source's config, and " +

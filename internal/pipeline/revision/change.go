@@ -33,6 +33,8 @@ type Change struct {
 	Broken map[string]bool
 	// Moved has the former configs of the sources that continue on another server.
 	Moved []stored.Member
+	// MovedTargets has the copies whose sinks continue on another server.
+	MovedTargets []string
 	// Stranded names a target that needs new connectors, although it has not changed. The name of a
 	// source stands for the shared steps.
 	Stranded string
@@ -41,6 +43,11 @@ type Change struct {
 	Shapes stored.SourceShapes
 	// IsUsersReload means that the definition stays, and all tables are loaded again.
 	IsUsersReload bool
+	// DiscardsWaiting means that the user gives up the changes that cannot be delivered first.
+	DiscardsWaiting bool
+	// busyMoves has the sources and copies that keep their connectors on other servers; see
+	// moves.go.
+	busyMoves map[string]bool
 	// isAutomatic means that no user has seen the plan, so the targets save the rows that loads replace.
 	isAutomatic bool
 }
@@ -130,6 +137,7 @@ func (c *Change) ContinueStreams(ctx context.Context, l *expansion.Layout) bool 
 		c.addLoad("", stored.StateInputs(c.Spec.Steps...))
 	}
 	c.continueEventTargets(ctx, before, l, false)
+	c.repairBusyMoves()
 	for _, name := range c.Repaired {
 		tables := c.inputsOf(c.Target(name), c.Target(name).Tables)
 		c.Request(l, connectors.ReloadRequest{Tables: definition.AnyOf(tables...), For: c.sinkOf(name, l), Repair: true})
@@ -196,7 +204,7 @@ func (c *Change) requestLoads(l *expansion.Layout) {
 // Request adds a request to each source.
 func (c *Change) Request(l *expansion.Layout, r connectors.ReloadRequest) {
 	// The plan shows the effects of new steps, but not the rows missing from a new source.
-	if c.Stranded != "" || c.HasOtherSources() {
+	if c.Stranded != "" || len(c.Moved) > 0 || c.HasOtherSources() {
 		r.Removal = connectors.RemoveFew
 	} else {
 		r.Planned = !c.IsUsersReload && !c.isAutomatic
@@ -285,7 +293,7 @@ func (c *Change) Replaced() *stored.Pipeline {
 // NeedsStop reports whether the connectors must stop for the change. An old one would otherwise write
 // beside its successor, or take the rows that are read again for its new steps.
 func (c *Change) NeedsStop() bool {
-	hasWork := len(c.Loads)+len(c.Switched)+len(RedirectedSinks(c.Old, c.Next)) > 0
+	hasWork := len(c.Loads)+len(c.Switched)+len(c.Moved)+len(c.MovedTargets)+len(RedirectedSinks(c.Old, c.Next)) > 0
 	hasOtherMembers := len(c.Replaced().Members) > 0 || len(c.Next.Members) != len(c.Old.Members)
 	return c.Action == api.PlanReload || c.Action != api.PlanCreate && (hasWork || hasOtherMembers || c.EndsEras())
 }

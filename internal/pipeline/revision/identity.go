@@ -86,14 +86,19 @@ func lookUp(ctx context.Context, a *definition.Location) (sockets []string) {
 }
 
 // withoutHarmless returns the definition with the old values of the fields whose change needs no new
-// connector: the approved columns, some types and layouts, and other names for the same servers.
+// connector: the approved columns, some types and layouts, other names for the same servers, and
+// the servers of busy moves.
 func (c *Change) withoutHarmless(
 	ctx context.Context, before *definition.Definition, l *expansion.Layout,
 ) *expansion.Blueprint {
 	next := c.Expand(l)
 	d := withHosts(c.Blueprint, before, func(part string, now, old *definition.Location) bool {
-		return slices.Equal(now.Servers(), old.Servers()) ||
+		isSame := slices.Equal(now.Servers(), old.Servers()) ||
 			SiteOf(now, next, part).IsAliasOf(ctx, SiteOf(old, c.Old.Members, part))
+		if isSame {
+			delete(c.busyMoves, part)
+		}
+		return isSame || c.busyMoves[part]
 	})
 	d.Spec.Approved = before.Spec.Approved
 	d.KeepChoicesOf(before)

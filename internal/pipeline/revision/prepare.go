@@ -11,10 +11,16 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
-// Prepare validates and expands a spec. Its only I/O identifies changed addresses, and finds the keys
-// of a source of records.
+// Prepare validates and expands a spec. Its only I/O identifies changed addresses, looks for the
+// changes that wait there, and finds the keys of a source of records.
 func (s *Reviser) Prepare(ctx context.Context, spec api.PipelineSpec) (*Change, error) {
 	return s.prepare(ctx, spec, false)
+}
+
+// PrepareForEmpty is Prepare if the new servers of some MovedTargets lack their copies. A sink
+// cannot continue there, because it keeps the state of its tables in the target.
+func (s *Reviser) PrepareForEmpty(ctx context.Context, spec api.PipelineSpec, targets []string) (*Change, error) {
+	return s.prepare(ctx, spec, false, targets...)
 }
 
 // PrepareAutomatic is Prepare for a change that no user has asked for.
@@ -22,7 +28,9 @@ func (s *Reviser) PrepareAutomatic(ctx context.Context, spec api.PipelineSpec) (
 	return s.prepare(ctx, spec, true)
 }
 
-func (s *Reviser) prepare(ctx context.Context, spec api.PipelineSpec, isAutomatic bool) (*Change, error) {
+func (s *Reviser) prepare(
+	ctx context.Context, spec api.PipelineSpec, isAutomatic bool, emptyTargets ...string,
+) (*Change, error) {
 	old := &stored.Pipeline{}
 	if found := s.cluster.Load(spec.Name); spec.Name != "" && len(found) > 0 {
 		old = found[0]
@@ -54,8 +62,11 @@ func (s *Reviser) prepare(ctx context.Context, spec api.PipelineSpec, isAutomati
 		s.reconcile(ctx, c)
 	} else if c.Changes = definition.Diff(old.Spec, spec); len(c.Changes) == 0 {
 		c.Action, c.Next = api.PlanUnchanged, old
-	} else if !c.ContinueStreams(ctx, expansion.LayoutOf(old, s.cluster.TopicPrefix())) {
-		c.Action = api.PlanReload
+	} else {
+		c.busyMoves = s.findBusyMoves(ctx, c, emptyTargets)
+		if !c.ContinueStreams(ctx, expansion.LayoutOf(old, s.cluster.TopicPrefix())) {
+			c.Action = api.PlanReload
+		}
 	}
 	if c.Action == api.PlanCreate || c.Action == api.PlanReload {
 		s.Renew(ctx, c)

@@ -76,7 +76,5 @@ func RedirectedSinks(old, next *stored.Pipeline) (sinks []stored.Member) {
 	return sinks
 }
 
-// This file has the special cases of sources with connectors.SourceEndpoint.Records.
-
 // HandOverTime limits the wait for the targets before connectors are replaced.
 const HandOverTime = 30 * time.Second

@@ -3,6 +3,7 @@ package rollout
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,10 +14,12 @@ import (
 	"github.com/millrace/millrace/internal/function/finished"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/backlog"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/pipeline/live"
 	"github.com/millrace/millrace/internal/pipeline/planning"
+	"github.com/millrace/millrace/internal/pipeline/revision"
 	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/contract"
@@ -25,15 +28,19 @@ import (
 // forgetContracts deletes the contracts under a pipeline's name, so that its successor inherits no
 // acceptance. It runs at both the deletion and the creation, either of which may find Kafka down.
 func (s *Runner) forgetContracts(ctx context.Context, name string) {
+	s.forgetNotes(ctx, contracts.Owner(name))
+}
+
+func (s *Runner) forgetNotes(ctx context.Context, owner string) {
 	ctx, cancel := context.WithTimeout(ctx, stored.CleanTime)
 	defer cancel()
-	notes, _ := s.cluster.SinkNotes(ctx, contracts.Owner(name))
+	notes, _ := s.cluster.SinkNotes(ctx, owner)
 	var deletions []connectors.Note
 	for note := range notes {
 		deletions = append(deletions, connectors.Note{Name: note})
 	}
 	if len(deletions) > 0 {
-		_ = s.cluster.SaveNotes(ctx, contracts.Owner(name), deletions)
+		_ = s.cluster.SaveNotes(ctx, owner, deletions)
 	}
 }
 
@@ -92,17 +99,12 @@ func cleanMember(ctx context.Context, m stored.Member) error {
 	})
 }
 
-func sourceLeftovers(m stored.Member) (left []api.Leftover) {
-	if p, ok := connectors.Lookup(m.Config[config.ConnectorClass]); ok && p.Leaves != nil {
-		for _, d := range p.Leaves(m.Config) {
-			left = append(left, api.Leftover{Message: d.Message, Fix: d.Fix})
-		}
-	}
-	return left
-}
-
-// releaseTopics deletes the topics of deleted connectors if remove is set. It returns the topics that remain.
-func (s topicCleaner) releaseTopics(ctx context.Context, p *stored.Pipeline, remove bool) (left []api.Leftover) {
+// releaseTopics deletes the topics of deleted connectors if remove is set. It returns the topics
+// that remain. Nobody trims these any more, so Kafka's retention applies to them, except to the
+// kept ones.
+func (s topicCleaner) releaseTopics(
+	ctx context.Context, p *stored.Pipeline, remove bool, kept ...string,
+) (left []api.Leftover) {
 	ctx, cancel := context.WithTimeout(ctx, kafka.TopicChangeLimit)
 	defer cancel()
 	for _, m := range p.Members { // most have no such topic, so it is never listed as left
@@ -114,7 +116,11 @@ func (s topicCleaner) releaseTopics(ctx context.Context, p *stored.Pipeline, rem
 		}
 	}
 	for _, topic := range s.live.TopicsOf(p) {
-		if readers := s.strandedReaders(topic); len(readers) > 0 {
+		readers := s.strandedReaders(topic)
+		if (len(readers) > 0 || !remove) && !slices.Contains(kept, topic) {
+			_ = s.cluster.ExpireTopic(ctx, topic) // the user is told to delete it
+		}
+		if len(readers) > 0 {
 			left = append(left, readers...)
 			continue
 		}
@@ -129,6 +135,37 @@ func (s topicCleaner) releaseTopics(ctx context.Context, p *stored.Pipeline, rem
 		left = append(left, api.Leftover{Message: message, Fix: "Delete it with Kafka's tools."})
 	}
 	return left
+}
+
+// undelivered returns the topics of a stopped pipeline that have changes which no load could
+// replace, and describes these. It returns all topics if it cannot tell.
+func (s topicCleaner) undelivered(ctx context.Context, p *stored.Pipeline) (topics []string, left []api.Leftover) {
+	ctx, cancel := context.WithTimeout(ctx, stored.CleanTime)
+	defer cancel()
+	state, err := s.cluster.Backlog(ctx, p)
+	if err != nil {
+		return s.live.TopicsOf(p), nil
+	}
+	for _, chain := range p.Chains() {
+		cut := revision.Cut{Route: p.RouteOf(chain), Search: stored.Search{
+			Chain: chain, Queues: chain,
+			Selects: func(table string) bool { return p.Delivers(chain.Sink().Part, table) },
+		}}
+		if cut.Need() == backlog.NoNeed {
+			continue
+		}
+		waiting, err := cut.Find(ctx, s.cluster, state)
+		if waiting != nil || err != nil {
+			topics = append(topics, s.live.TopicsOf(&stored.Pipeline{Members: chain})...)
+		}
+		if waiting != nil {
+			left = append(left, api.Leftover{
+				Message: cut.Describe(waiting) + ". Their topics do not expire.",
+				Fix:     "Read them with millrace topic tail, and then delete the topics.",
+			})
+		}
+	}
+	return topics, left
 }
 
 // releaseTargets tells the targets that a pipeline was deleted. It must run before cleanTargets.

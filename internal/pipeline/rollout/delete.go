@@ -8,16 +8,25 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
-// Delete deletes a pipeline, but never its copies. With clean it also removes its slots,
-// publications and topics. It takes the place of an interrupted change.
-func (s *Runner) Delete(ctx context.Context, name string, clean bool) (*api.DeletedPipeline, error) {
+// Removal has a user's choices for the deletion of a pipeline.
+type Removal struct {
+	// Clean also removes the topics, and the slots of unknown origin. The deletion then fails if a
+	// source cannot be cleaned.
+	Clean bool
+	// KeepsSlots leaves the sources' slots and publications.
+	KeepsSlots bool
+}
+
+// Delete deletes a pipeline with its slots and publications, but never its copies. It takes the
+// place of an interrupted change.
+func (s *Runner) Delete(ctx context.Context, name string, r Removal) (*api.DeletedPipeline, error) {
 	if err := s.refuseCarrier(name); err != nil {
 		return nil, err
 	}
-	return s.delete(context.WithoutCancel(ctx), name, clean)
+	return s.delete(context.WithoutCancel(ctx), name, r)
 }
 
-func (s *Runner) delete(ctx context.Context, name string, clean bool) (*api.DeletedPipeline, error) {
+func (s *Runner) delete(ctx context.Context, name string, r Removal) (*api.DeletedPipeline, error) {
 	unlock, err := s.Lock(ctx, name)
 	if err != nil {
 		return nil, err
@@ -29,11 +38,11 @@ func (s *Runner) delete(ctx context.Context, name string, clean bool) (*api.Dele
 	}
 	out := &api.DeletedPipeline{Name: name, Leftovers: []api.Leftover{}}
 	if p.Intent != nil && p.Intent.Stage == stored.StageStart {
-		out.Leftovers = append(out.Leftovers, cleanReplaced(ctx, p)...)
+		out.Leftovers = append(out.Leftovers, s.cleanReplaced(ctx, p)...)
 		out.Leftovers = append(out.Leftovers, s.cleaner.releaseTopics(ctx, replaced(p), true)...)
 	}
-	if p, err = s.StoreIntent(ctx, p, &stored.Intent{Stage: stored.StageDelete, Clean: clean},
-		"began the deletion"); err != nil {
+	deletion := &stored.Intent{Stage: stored.StageDelete, Clean: r.Clean, KeepsSlots: r.KeepsSlots}
+	if p, err = s.StoreIntent(ctx, p, deletion, "began the deletion"); err != nil {
 		return nil, err
 	}
 	left, err := s.finishDelete(ctx, p)
@@ -51,21 +60,28 @@ func (s *Runner) finishDelete(ctx context.Context, p *stored.Pipeline) (left []a
 	if err := s.Stop(ctx, p); err != nil {
 		return nil, err
 	}
-	for _, m := range p.With(api.RoleSource) {
-		if !clean {
-			left = append(left, sourceLeftovers(m)...)
-		} else if err := cleanMember(ctx, m); err != nil {
-			return nil, fault.New(fault.Unavailable, "Pipeline %s is stopped but not deleted: cannot clean the source "+
-				"%q: %v. Try again, or delete it without --clean", name, m.Part, err)
+	if p.Intent.KeepsSlots {
+		for _, m := range p.With(api.RoleSource) {
+			left = append(left, sourceLeftovers(m, "")...)
 		}
+	} else if left, err = s.sources.free(ctx, name, p.With(api.RoleSource), clean); err != nil && clean {
+		return nil, fault.New(fault.Unavailable, "Pipeline %s is stopped but not deleted: %v. Try again, or delete it "+
+			"without --clean", name, err)
 	}
 	left = append(left, releaseTargets(ctx, p)...)
 	left = append(left, s.live.SavedBookOf(name).Leftovers()...)
+	var kept []string
 	if clean {
 		left = append(left, cleanTargets(ctx, p)...)
+	} else {
+		var waiting []api.Leftover
+		kept, waiting = s.cleaner.undelivered(ctx, p)
+		left = append(left, waiting...)
 	}
-	left = append(left, s.cleaner.releaseTopics(ctx, p, clean)...)
+	left = append(left, s.cleaner.releaseTopics(ctx, p, clean, kept...)...)
 	s.forgetContracts(ctx, name)
+	s.forgetNotes(ctx, createdOwner(name))
+	s.forgetNotes(ctx, stored.RetentionOwner(name))
 	if err := s.cluster.Delete(ctx, name); err != nil {
 		return nil, err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
@@ -28,37 +27,38 @@ type drainer struct {
 	live    *live.Pipelines
 }
 
-// drain stops the sources, and waits until the targets of events that switch to new topics have
-// delivered all changes of their old ones.
-func (s drainer) drain(ctx context.Context, c *revision.Change) error {
-	if len(c.Switched) == 0 {
-		return nil
-	}
-	if err := s.refuseHeld(ctx, c); err != nil {
+// checkFirst runs before a change stops or stores anything. It waits for the targets that have a
+// problem, so that a refused edit does not interrupt the sources. It also waits for the changes of
+// removed tables, because such an edit needs no stop.
+func (s drainer) checkFirst(ctx context.Context, c *revision.Change) error {
+	if err := s.refuseUnfinished(c); err != nil {
 		return err
+	}
+	cuts := slices.DeleteFunc(c.Cuts(s.cluster), func(cut revision.Cut) bool {
+		return !cut.IsPartial && (!c.Refuses(cut) || !cut.IsTroubled(s.cluster))
+	})
+	return (&delivery{cluster: s.cluster, change: c, cuts: cuts, sourcesRun: true}).await(ctx)
+}
+
+// wholeCuts returns the cuts that need stopped sources.
+func (s drainer) wholeCuts(c *revision.Change) []revision.Cut {
+	return slices.DeleteFunc(c.Cuts(s.cluster), func(cut revision.Cut) bool { return cut.IsPartial })
+}
+
+// drain stops the sources, and waits until the targets have the changes that they need from the
+// connectors and topics that a change ends.
+func (s drainer) drain(ctx context.Context, c *revision.Change) error {
+	cuts := s.wholeCuts(c)
+	if len(cuts) == 0 {
+		return nil
 	}
 	if err := s.stopSources(ctx, c.Old); err != nil {
 		return err
 	}
-	admin, err := kafka.NewAdmin(ctx, s.cluster.Kafka())
-	if err != nil {
+	if err := (&delivery{cluster: s.cluster, change: c, cuts: cuts}).await(ctx); err != nil {
 		return err
 	}
-	defer admin.Close()
-	deadline := time.Now().Add(revision.HandOverTime)
-	for _, m := range c.Old.Members { // each comes after the writers of its topics
-		if !slices.Contains(c.Switched, m.Part) && (m.Role != api.RoleStep || !c.Old.IsShared(m)) {
-			continue
-		}
-		for done := false; !done; time.Sleep(live.SyncPoll) {
-			if done, err = hasReadAll(ctx, m, admin); err != nil {
-				return err
-			} else if !done && (m.State != stored.Running || time.Now().After(deadline)) {
-				return refuseBacklog(c, m.Part)
-			}
-		}
-	}
-	return s.refuseHeld(ctx, c)
+	return s.refuseUnfinished(c)
 }
 
 func (s drainer) stopSources(ctx context.Context, p *stored.Pipeline) error {
@@ -73,38 +73,19 @@ func (s drainer) stopSources(ctx context.Context, p *stored.Pipeline) error {
 	return nil
 }
 
-// refuseHeld refuses a change if a switched target would lack changes at the ends of its topics. It also
-// reads the sinks' notes, because a report can be late, and a stopped task sends none.
-func (s drainer) refuseHeld(ctx context.Context, c *revision.Change) error {
-	for _, target := range c.Switched {
-		sink, names := c.Old.End(target), []string{target}
-		drops, err := s.dropsQueues(ctx, c, names)
-		if err != nil {
-			return err
+// refuseUnfinished refuses a change if a switched target of events is amid a load, or holds a
+// table. Its sink stays, and could not finish that work in another topic.
+func (s drainer) refuseUnfinished(c *revision.Change) error {
+	for _, cut := range c.Cuts(s.cluster) {
+		target := cut.Sink().Part
+		if !slices.Contains(c.Switched, target) || !c.Refuses(cut) {
+			continue
 		}
-		notes, err := s.cluster.SinkNotes(ctx, sink.Name)
-		if err != nil {
-			return err
-		}
-		o := s.live.Observe(c.Old).WithoutLastingHolds(c.Next)
-		if drops || parked.HoldsChanges(notes, sink.Inputs()) || holdsChanges(o, names, c.Broken) {
-			return refuseBacklog(c, target)
+		if holdsChanges(s.live.Observe(c.Old).WithoutLastingHolds(c.Next), []string{target}, c.Broken) {
+			return refuseCut(c, cut, &stored.Waiting{})
 		}
 	}
 	return nil
-}
-
-// refuseBacklog takes the name of a target, or that of a source for its shared steps.
-func refuseBacklog(c *revision.Change, part string) error {
-	if !slices.Contains(c.Switched, part) {
-		part = definition.Enumerate(c.Switched)
-	}
-	return fault.New(fault.Conflict, "Nothing was changed: changes for %s still wait in Kafka, and this edit would "+
-		"lose them or split their transactions. %s shows the cause. Repeat the request when the pipeline runs and has "+
-		"caught up, or edit only the target's url, when or mappings first. To add a mask now, make it the first of the "+
-		"pipeline's steps, as a mapping without a config, and change no other step: it then also covers the waiting "+
-		"changes. To give up these changes, first remove the target, or delete the pipeline if it has no other",
-		part, shell.Command("millrace pipeline status", c.Spec.Name))
 }
 
 // refuseOrphanedKeys keeps a stopped sink with parked keys from becoming a function target, which would
@@ -126,8 +107,8 @@ func (s drainer) refuseOrphanedKeys(ctx context.Context, c *revision.Change) err
 	return nil
 }
 
-// holdsChanges is withholds for all sources, and for the targets with some names. A broken source never
-// ends its loads, and its successor repeats them, so they do not count.
+// holdsChanges reports whether some targets would lack changes even at the ends of their topics. A
+// broken source never ends its loads, and its successor repeats them, so they do not count.
 func holdsChanges(o status.Observation, targets []string, broken map[string]bool) bool {
 	isLoading := func(_ string, t control.TableFacts) bool {
 		return t.State == control.TableLoading || t.State == control.TableReloading
@@ -138,12 +119,6 @@ func holdsChanges(o status.Observation, targets []string, broken map[string]bool
 		}
 		return slices.Contains(targets, stream.Target) && isIncompleteAtEnd(stream)
 	})
-}
-
-// withholds reports whether a target would lack changes of a source even after it has read its topics
-// to their ends. These changes wait for a table or a step.
-func withholds(o status.Observation, source, target stored.Member) bool {
-	return isIncompleteAtEnd(o.Stream(source, target))
 }
 
 func isIncompleteAtEnd(stream control.Stream) bool {
@@ -202,13 +177,4 @@ func (s drainer) awaitStreams(ctx context.Context, p *stored.Pipeline, isChosen 
 			return false
 		}
 	}
-}
-
-// dropsQueues reports whether a change removes a connector in which changes wait for some targets. It
-// reads the topics, because a stopped task reports nothing.
-func (s drainer) dropsQueues(ctx context.Context, c *revision.Change, targets []string) (drops bool, err error) {
-	err = s.live.EachParked(ctx, c.Replaced(), func(m stored.Member, _ *parked.Queue) {
-		drops = drops || c.Old.IsShared(m) || slices.Contains(targets, m.Part)
-	})
-	return drops, err
 }

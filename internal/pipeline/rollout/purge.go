@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/backlog"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/revision"
@@ -29,44 +30,35 @@ func keptTopics(c *revision.Change) (topics []string) {
 	return topics
 }
 
-// deliveredOffsets returns, for each kept topic, an offset before which no kept sink needs a record. It
-// returns nil if that is not certain. A group's offset does not prove it, because held changes precede it.
-func (s drainer) deliveredOffsets(ctx context.Context, c *revision.Change) map[string]int64 {
+// awaitKeptStreams gives the kept sinks time for the present records, and returns the ends of the
+// topics before that wait. It returns nil if the sinks have not caught up.
+func (s drainer) awaitKeptStreams(ctx context.Context, c *revision.Change) map[string]backlog.Range {
 	if len(keptTopics(c)) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, deliveryTime)
 	defer cancel()
-	admin, err := kafka.NewAdmin(ctx, s.cluster.Kafka())
-	if err != nil {
-		return nil
-	}
-	defer admin.Close()
-	offsets := map[string]int64{}
-	for _, topic := range keptTopics(c) {
-		ends, err := admin.CommittedEnds(ctx, topic)
-		if err != nil {
-			return nil
-		}
-		offsets[topic] = ends[kafka.TopicPartition{Topic: topic}]
-	}
 	isKept := func(stream control.Stream) bool {
 		return c.Next.Member(stream.Connectors.Source).Name != "" && c.Next.Member(stream.Connectors.Sink).Name != ""
 	}
-	if !s.awaitStreams(ctx, c.Old, isKept) {
+	state, err := s.cluster.Backlog(ctx, c.Old)
+	if err != nil || !s.awaitStreams(ctx, c.Old, isKept) {
 		return nil
 	}
-	return offsets
+	return state.Topics
 }
 
-// purge deletes the delivered records of the kept topics, and returns the topics that keep them.
-func (s topicCleaner) purge(ctx context.Context, c *revision.Change, delivered map[string]int64) (left []api.Leftover) {
+// purge deletes the delivered records of the kept topics up to some ends, and returns the topics
+// that keep them.
+func (s topicCleaner) purge(
+	ctx context.Context, c *revision.Change, ends map[string]backlog.Range,
+) (left []api.Leftover) {
 	for _, topic := range keptTopics(c) {
 		cause := "a target of events may still need them"
 		if readers := s.cluster.Readers(topic); len(readers) > 0 {
 			cause = "it is read by " + definition.Enumerate(readers)
-		} else if delivered != nil {
-			err := s.deleteBefore(ctx, c.Next, topic, delivered[topic])
+		} else if ends != nil {
+			err := s.deleteDelivered(ctx, c.Next, topic, ends[topic].End)
 			if err == nil {
 				continue
 			}
@@ -80,19 +72,22 @@ func (s topicCleaner) purge(ctx context.Context, c *revision.Change, delivered m
 	return left
 }
 
-// deleteBefore deletes the records of a topic that precede an offset, and the offsets of all readers.
-func (s topicCleaner) deleteBefore(ctx context.Context, p *stored.Pipeline, topic string, offset int64) error {
+// deleteDelivered deletes the records of a topic that precede an offset, and that no reader needs.
+func (s topicCleaner) deleteDelivered(ctx context.Context, p *stored.Pipeline, topic string, offset int64) error {
 	ctx, cancel := context.WithTimeout(ctx, stored.CleanTime)
 	defer cancel()
+	state, err := s.cluster.Backlog(ctx, p)
+	if err != nil {
+		return err
+	}
+	before := backlog.Removable(min(offset, state.Delivered()[topic]))
+	if before <= state.Topics[topic].First {
+		return nil
+	}
 	admin, err := kafka.NewAdmin(ctx, s.cluster.Kafka())
 	if err != nil {
 		return err
 	}
 	defer admin.Close()
-	passed, err := stored.PassedOffsets(ctx, admin, p)
-	if err != nil {
-		return err
-	}
-	// The last record stays, as with the trimmer. It is the marker of a Kafka transaction.
-	return admin.DeleteRecords(ctx, topic, map[int32]int64{0: max(0, min(offset, passed[topic])-1)})
+	return admin.DeleteRecords(ctx, topic, map[int32]int64{0: before})
 }

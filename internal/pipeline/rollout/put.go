@@ -30,12 +30,20 @@ func (s *Runner) approveFirst(ctx context.Context, c *revision.Change) (_ *revis
 	return approved, err
 }
 
-// Put creates or changes a pipeline, unless its plan has errors. With createOnly it refuses an existing name.
-func (s *Runner) Put(ctx context.Context, spec api.PipelineSpec, createOnly bool) (*api.Pipeline, error) {
+// PutOptions are a user's choices for Put.
+type PutOptions struct {
+	// CreateOnly refuses an existing name.
+	CreateOnly bool
+	// DiscardsWaiting gives up the changes that the edit cannot deliver first.
+	DiscardsWaiting bool
+}
+
+// Put creates or changes a pipeline, unless its plan has errors.
+func (s *Runner) Put(ctx context.Context, spec api.PipelineSpec, o PutOptions) (*api.Pipeline, error) {
 	if err := s.refuseCarrier(spec.Name); err != nil {
 		return nil, err
 	}
-	return s.put(ctx, spec, createOnly)
+	return s.put(ctx, spec, o)
 }
 
 // ApplyAutomatically makes an edit that no user has asked for, unless its plan has errors. The targets
@@ -51,7 +59,7 @@ func (s *Runner) ApplyAutomatically(ctx context.Context, spec api.PipelineSpec) 
 	return err
 }
 
-func (s *Runner) put(ctx context.Context, spec api.PipelineSpec, createOnly bool) (*api.Pipeline, error) {
+func (s *Runner) put(ctx context.Context, spec api.PipelineSpec, o PutOptions) (*api.Pipeline, error) {
 	unlock, err := s.lockSettled(ctx, spec.Name)
 	if err != nil {
 		return nil, err
@@ -61,12 +69,16 @@ func (s *Runner) put(ctx context.Context, spec api.PipelineSpec, createOnly bool
 	switch {
 	case err != nil:
 		return nil, err
-	case createOnly && c.Action != api.PlanCreate:
+	case o.CreateOnly && c.Action != api.PlanCreate:
 		return nil, fault.New(fault.Conflict, "Pipeline %s already exists; to change it, use millrace apply", spec.Name)
 	case c.Action == api.PlanUnchanged:
+		c.DiscardsWaiting = o.DiscardsWaiting
 		return c.Old.Describe(), s.putCarrier(ctx, c)
 	}
-	plan := s.planner.PlanChange(ctx, c)
+	c, plan, err := s.planner.PlanEdit(ctx, c)
+	if err != nil {
+		return nil, err
+	}
 	s.planner.PlanReports(ctx, c.Next.Spec, plan)
 	if err := planning.Refusal(plan); err != nil {
 		return nil, err
@@ -74,6 +86,7 @@ func (s *Runner) put(ctx context.Context, spec api.PipelineSpec, createOnly bool
 	if c, err = s.approveFirst(ctx, c); err != nil {
 		return nil, err
 	}
+	c.DiscardsWaiting = o.DiscardsWaiting
 	c.ShareLoad(plan, s.cluster.Workers(), s.planner.QueueingMembers(c.Next)...)
 	if err := planning.CreateSchemas(ctx, c); err != nil {
 		return nil, err

@@ -23,8 +23,8 @@ import (
 
 // Reload loads all tables again, through new connectors. It needs nothing of their state, so it also
 // works after lost records or a lost position. The connectors that carry events stay, unless they are
-// broken.
-func (s *Runner) Reload(ctx context.Context, name string) (*api.Pipeline, error) {
+// broken. discardsWaiting gives up the changes that the reload cannot deliver first.
+func (s *Runner) Reload(ctx context.Context, name string, discardsWaiting bool) (*api.Pipeline, error) {
 	unlock, err := s.lockSettled(ctx, name)
 	if err != nil {
 		return nil, err
@@ -43,7 +43,7 @@ func (s *Runner) Reload(ctx context.Context, name string) (*api.Pipeline, error)
 	}
 	next := *p
 	c.Action, c.Changes, c.Next = api.PlanReload, []api.KeyChange{{Key: "connectors"}}, &next
-	c.IsUsersReload = true
+	c.IsUsersReload, c.DiscardsWaiting = true, discardsWaiting
 	o := s.live.Observe(p)
 	c.Broken, c.Repaired = brokenParts(o, func(source stored.Member) bool { return s.hasEmptyQueues(ctx, source) }), nil
 	cutOff, err := s.cutOffTargets(ctx, p)
@@ -58,13 +58,13 @@ func (s *Runner) Reload(ctx context.Context, name string) (*api.Pipeline, error)
 	}
 	out := c.Next.Describe()
 	out.Calls = plan.Calls
-	delivered := s.drainer.deliveredOffsets(ctx, c)
+	ends := s.drainer.awaitKeptStreams(ctx, c)
 	ctx = context.WithoutCancel(ctx)
 	out.Leftovers, err = s.replace(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	out.Leftovers = slices.Concat(out.Leftovers, s.cleaner.purge(ctx, c, delivered), keptFailures(o, c.Next))
+	out.Leftovers = slices.Concat(out.Leftovers, s.cleaner.purge(ctx, c, ends), keptFailures(o, c.Next))
 	return out, nil
 }
 

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
@@ -26,7 +25,11 @@ func (s *Runner) CarryOut(ctx context.Context, c *revision.Change) ([]api.Leftov
 	if err := s.refuseOlderFunctions(c); err != nil {
 		return nil, err
 	}
+	s.sources.noteCreations(ctx, c.Old, c.Next)
 	if !c.NeedsStop() {
+		if err := s.drainer.checkFirst(ctx, c); err != nil {
+			return nil, err
+		}
 		return nil, s.Store(ctx, c)
 	}
 	// A client that disconnects must not leave the pipeline stopped.
@@ -59,10 +62,8 @@ func fields(c *revision.Change) string {
 // replace stops all connectors, stores a change, and starts them again. A connector with another name
 // could not fence an old one.
 func (s *Runner) replace(ctx context.Context, c *revision.Change) (left []api.Leftover, err error) {
-	if c.Old.Outdated == nil { // outdated connectors must not run
-		if err := s.drainer.handOver(ctx, c); err != nil {
-			return nil, err
-		}
+	if err := s.drainer.checkFirst(ctx, c); err != nil {
+		return nil, err
 	}
 	p, err := s.StoreIntent(ctx, c.Old, intent(c), "began a change: "+fields(c))
 	if err != nil {
@@ -95,7 +96,8 @@ func intent(c *revision.Change) *stored.Intent {
 	}
 	next := &stored.Successor{
 		Spec: c.Next.Spec, ID: c.Next.ID, Members: c.Next.Members, Skipped: c.Next.Skipped, Switched: c.Switched,
-		Moved: c.Moved, Detail: "changed: " + fields(c),
+		Moved: c.Moved, DiscardsWaiting: c.DiscardsWaiting, Broken: c.Broken, Stranded: c.Stranded,
+		Detail: "changed: " + fields(c),
 	}
 	if c.EndsEras() {
 		next.Shapes = c.Shapes
@@ -143,9 +145,8 @@ func (s *Runner) storeSuccessor(ctx context.Context, p *stored.Pipeline, c *revi
 	return s.StoreIntent(ctx, next, intent, p.Intent.Next.Detail)
 }
 
-// repeatStop is storeSuccessor after an interruption. Sources may have taken records since the
-// hand-over, and only running tasks tell whether changes wait. So a change that could lose such
-// records first lets the old connectors run again.
+// repeatStop is storeSuccessor after an interruption. Only running connectors deliver the waiting
+// changes, so a change that could lose some first lets the old ones run again.
 func (s *Runner) repeatStop(ctx context.Context, p *stored.Pipeline) (*stored.Pipeline, error) {
 	d, err := definition.Define(p.Intent.Next.Spec)
 	if err != nil {
@@ -154,9 +155,10 @@ func (s *Runner) repeatStop(ctx context.Context, p *stored.Pipeline) (*stored.Pi
 	c := &revision.Change{
 		Blueprint: expansion.NewBlueprint(d), Old: p, Next: successor(p), Switched: p.Intent.Next.Switched,
 	}
-	c.Shapes = p.Intent.Next.Shapes
-	readsOnce := func(m stored.Member) bool { return m.Reloads() == connectors.ReloadsNever }
-	mayLoseRecords := len(c.Switched) > 0 || slices.ContainsFunc(p.With(api.RoleSource), readsOnce)
+	next := p.Intent.Next
+	c.Shapes, c.Moved, c.Broken, c.Stranded = next.Shapes, next.Moved, next.Broken, next.Stranded
+	c.DiscardsWaiting = next.DiscardsWaiting
+	mayLoseRecords := slices.ContainsFunc(s.drainer.wholeCuts(c), c.Refuses)
 	if mayLoseRecords && p.Outdated == nil {
 		if err := s.restart(ctx, p, p.Intent.Before); err != nil {
 			return nil, err
@@ -176,7 +178,7 @@ func (s *Runner) repeatStop(ctx context.Context, p *stored.Pipeline) (*stored.Pi
 		if err := s.drainer.catchUp(ctx, c); err != nil {
 			return nil, err
 		}
-		if err := s.drainer.handOver(ctx, c); err != nil {
+		if err := s.drainer.checkFirst(ctx, c); err != nil {
 			return nil, err
 		}
 	}
@@ -185,7 +187,7 @@ func (s *Runner) repeatStop(ctx context.Context, p *stored.Pipeline) (*stored.Pi
 
 // startSuccessor runs the stage start, and returns the objects that it could not remove.
 func (s *Runner) startSuccessor(ctx context.Context, p *stored.Pipeline) ([]api.Leftover, error) {
-	left := cleanReplaced(ctx, p)
+	left := s.cleanReplaced(ctx, p)
 	if err := s.restart(ctx, p, p.Intent.After); err != nil {
 		return nil, err
 	}
@@ -201,15 +203,13 @@ func replaced(p *stored.Pipeline) *stored.Pipeline {
 
 // cleanReplaced removes the objects of the former connectors from their databases. If a successor
 // has started, that is done already, and objects with these names may be the successor's.
-func cleanReplaced(ctx context.Context, p *stored.Pipeline) (left []api.Leftover) {
+func (s *Runner) cleanReplaced(ctx context.Context, p *stored.Pipeline) (left []api.Leftover) {
 	if !IsStopped(p) {
 		return nil
 	}
-	for _, m := range slices.Concat(replaced(p).With(api.RoleSource), p.Intent.Moved) {
-		if !slices.ContainsFunc(p.Members, m.SharesObjects) && cleanMember(ctx, m) != nil {
-			left = append(left, sourceLeftovers(m)...)
-		}
-	}
+	hasHeir := func(m stored.Member) bool { return slices.ContainsFunc(p.Members, m.SharesObjects) }
+	ended := slices.DeleteFunc(slices.Concat(replaced(p).With(api.RoleSource), p.Intent.Moved), hasHeir)
+	left, _ = s.sources.free(ctx, p.Spec.Name, ended, false) // the leftovers name each failure
 	return append(left, cleanTargets(ctx, replaced(p))...)
 }
 

@@ -45,10 +45,11 @@ func (s *Runner) putCarrier(ctx context.Context, c *revision.Change) error {
 	}
 	defer admin.Close()
 	topic := definition.ReportsTopic(s.cluster.TopicPrefix(), spec.Name)
-	if err := admin.EnsureTopic(ctx, topic, kafka.TopicConfig{Partitions: 1}); err != nil {
+	if err := admin.EnsureTopic(ctx, topic, kafka.PipelineTopicConfig()); err != nil {
 		return fmt.Errorf("cannot create the topic of the reports: %w", err)
 	}
-	if _, err := s.put(ctx, definition.CarrierSpec(spec, s.cluster.TopicPrefix()), false); err != nil || !isNew {
+	carrier := definition.CarrierSpec(spec, s.cluster.TopicPrefix())
+	if _, err := s.put(ctx, carrier, PutOptions{DiscardsWaiting: c.DiscardsWaiting}); err != nil || !isNew {
 		return err
 	}
 	return s.awaitCarrier(ctx, spec.Name)
@@ -128,7 +129,7 @@ func (s *Runner) deleteCarrier(ctx context.Context, owner string, clean bool) []
 	if carrier == nil {
 		return nil
 	}
-	deleted, err := s.delete(ctx, carrier.Spec.Name, clean)
+	deleted, err := s.delete(ctx, carrier.Spec.Name, Removal{Clean: clean})
 	if err != nil {
 		return []api.Leftover{{
 			Message: fmt.Sprintf("The pipeline %s still exists: %v", carrier.Spec.Name, err), Fix: "Delete it.",
@@ -138,6 +139,7 @@ func (s *Runner) deleteCarrier(ctx context.Context, owner string, clean bool) []
 	if clean && s.cluster.DeleteTopic(ctx, topic) == nil {
 		return deleted.Leftovers
 	}
+	_ = s.cluster.ExpireTopic(ctx, topic) // the user is told to delete it
 	return append(deleted.Leftovers, api.Leftover{
 		Message: "Topic " + topic + " still has the reports.", Fix: "Delete it with Kafka's tools.",
 	})

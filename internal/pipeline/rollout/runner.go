@@ -19,6 +19,7 @@ type Runner struct {
 	waiter  *barrier.Waiter
 	drainer drainer
 	cleaner topicCleaner
+	sources sourceCleaner
 	// failedFinishes has a failedFinish for each pipeline whose interrupted change waits.
 	failedFinishes sync.Map
 
@@ -32,5 +33,6 @@ func New(cluster stored.Cluster, pipelines *live.Pipelines, planner *planning.Pl
 		cluster: cluster, live: pipelines, reviser: revision.NewReviser(cluster), planner: planner,
 		waiter: waiter, changing: map[string]chan struct{}{},
 		drainer: drainer{cluster: cluster, live: pipelines}, cleaner: topicCleaner{cluster: cluster, live: pipelines},
+		sources: sourceCleaner{cluster: cluster},
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/backlog"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
@@ -55,7 +56,13 @@ type Cluster interface {
 	StateTopic(connector string) string
 	// Readers returns the connectors outside pipelines that name a topic as their input.
 	Readers(topic string) []string
+	// ConnectorConfigs returns the configs of all connectors, also of those outside pipelines.
+	ConnectorConfigs() []map[string]string
 	DeleteTopic(ctx context.Context, topic string) error
+	// ExpireTopic returns a topic that nobody trims any more to the brokers' retention.
+	ExpireTopic(ctx context.Context, topic string) error
+	// Backlog returns the places of a pipeline's readers.
+	Backlog(ctx context.Context, p *Pipeline) (backlog.State, error)
 	// Kafka returns how to reach the cluster's brokers.
 	Kafka() kafka.Config
 	// TopicRange returns the first offset of a stream topic, and the one after its last record. That

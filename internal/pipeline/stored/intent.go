@@ -26,8 +26,10 @@ type Intent struct {
 	Replaced []Member `json:"replaced,omitempty"`
 	// Moved has, in that stage, the former configs of the sources that continue on another server.
 	Moved []Member `json:"moved,omitempty"`
-	// Clean makes the stage delete remove slots, publications and topics.
+	// Clean makes the stage delete also remove the topics, and the slots of unknown origin.
 	Clean bool `json:"clean,omitempty"`
+	// KeepsSlots makes that stage leave the sources' slots and publications.
+	KeepsSlots bool `json:"keeps_slots,omitempty"`
 	// Replay is set in the stage replay.
 	Replay *Replay `json:"replay,omitempty"`
 }
@@ -51,6 +53,12 @@ type Successor struct {
 	Moved    []Member         `json:"moved,omitempty"`
 	// Shapes is set only for a change that ends an era.
 	Shapes SourceShapes `json:"shapes,omitempty"`
+	// DiscardsWaiting means that the user gives up the changes that cannot be delivered first.
+	DiscardsWaiting bool `json:"discards_waiting,omitempty"`
+	// Broken has the sources and targets that cannot continue at their stored offsets.
+	Broken map[string]bool `json:"broken,omitempty"`
+	// Stranded names the part whose lost records are the cause of the change.
+	Stranded string `json:"stranded,omitempty"`
 	// Detail describes the change in the cluster's history.
 	Detail string `json:"detail"`
 }
@@ -102,4 +110,11 @@ func (p *Pipeline) Replays() (all []*Replay) {
 		}
 	}
 	return all
+}
+
+// HasEndedCutover reports whether a cut-over has halted the pipeline, which then can never be
+// resumed.
+func (p *Pipeline) HasEndedCutover() bool {
+	runs := slices.ContainsFunc(p.Members, func(m Member) bool { return m.State == Running })
+	return p.CutOver && p.CutoverRequest == nil && !p.Changing() && !runs
 }

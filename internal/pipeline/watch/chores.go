@@ -25,6 +25,8 @@ func (w *watcher) chores() []supervisor.Chore {
 	var topics trimmer
 	var replicas replicaWatch
 	corrections := corrector{watcher: w}
+	brake := sourceBrake{watcher: w}
+	freer := sourceFreer{watcher: w}
 	var changed cachedPipeline
 	sinks := spreader{board: w.board}
 	keeper := savedKeeper{watcher: w, failed: map[string]time.Time{}}
@@ -49,6 +51,8 @@ func (w *watcher) chores() []supervisor.Chore {
 		}),
 		observed(keeper.run),
 		observed(corrections.run),
+		observed(freer.run),
+		observed(brake.run),
 		observed(func(ctx context.Context, _ *supervisor.Supervisor, o status.Observation) {
 			if err := sinks.run(ctx, w.service, o); err != nil {
 				w.log.Info("cannot change the number of a target's tasks yet", "err", err)

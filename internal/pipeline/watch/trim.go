@@ -3,6 +3,7 @@ package watch
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"maps"
 	"slices"
 	"time"
@@ -10,16 +11,22 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/backlog"
 	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
-// marksPerRetention is how often the trimmer notes the readers' offsets within the retention.
-const marksPerRetention = 10
+const (
+	defaultRetention = time.Hour
+	// kafkaRetention is Kafka's own default, for brokers that do not tell theirs.
+	kafkaRetention = 7 * 24 * time.Hour
+	// marksNote keeps the marks for the next leader. Otherwise each election would begin a long
+	// retention anew.
+	marksNote = "marks"
+)
 
-const defaultRetention = time.Hour
-
-// retention returns how long records stay after all readers have passed them. 0 leaves them to Kafka.
+// retention returns how long delivered records stay. 0 stands for off: as long as Kafka would keep
+// them.
 func retention(p *stored.Pipeline) time.Duration {
 	if p.Spec.Retention == "" && p.CanReload() {
 		return defaultRetention
@@ -28,10 +35,12 @@ func retention(p *stored.Pipeline) time.Duration {
 	return d
 }
 
-// trimmer deletes the records of a pipeline's topics that all readers have passed a while ago.
+// trimmer deletes the records of a pipeline's topics that were delivered a while ago.
 type trimmer struct {
-	marks []mark // oldest first
-	last  time.Time
+	marks map[string]backlog.Marks // nil until the stored ones are read
+	// next is the time of the next round, unless the pipeline's index changes.
+	next  time.Time
+	index uint64
 	// refusal is Kafka's denial of a deletion, until one succeeds.
 	refusal error
 }
@@ -44,89 +53,102 @@ func (t *trimmer) problems() []api.PipelineProblem {
 	return []api.PipelineProblem{{
 		Severity: api.SeverityWarning, Code: string(connectors.CodeLeftover), Part: "retention",
 		Message: "Kafka keeps records beyond the pipeline's retention: " + t.refusal.Error(),
-		Fix: "Allow Millrace to delete records of the topic, and wait for a tenth of the retention. " +
-			"Or apply the pipeline with retention: off.",
+		Fix:     "Allow Millrace to delete records of the topic, and wait for a tenth of the retention.",
 	}}
 }
 
-// mark has, for each topic, an offset that all its readers had committed at a time.
-type mark struct {
-	at     time.Time
-	passed map[string]int64
-}
-
 func (t *trimmer) trimIfDue(ctx context.Context, s *Leader, o status.Observation) error {
-	retention, now := retention(o.Pipeline), time.Now()
-	if retention == 0 {
-		t.refusal = nil
-	}
-	if retention == 0 || now.Sub(t.last) < retention/marksPerRetention || !needsNoEarlierRecords(o) {
+	now := time.Now()
+	if now.Before(t.next) && o.Index == t.index {
 		return nil
 	}
 	// The lock keeps the records that a request has just chosen for a replay.
-	return s.replays.IfUnchanged(ctx, o.Pipeline, func() error { return t.trim(ctx, s.cluster, o, now) })
+	return s.replays.IfUnchanged(ctx, o.Pipeline, func() error {
+		pause := min(cmp.Or(retention(o.Pipeline), defaultRetention), defaultRetention) / backlog.MarksPerRetention
+		t.next, t.index = now.Add(pause), o.Index
+		ctx, cancel := context.WithTimeout(ctx, stored.CleanTime)
+		defer cancel()
+		return t.trim(ctx, s.cluster, o, now)
+	})
 }
 
 func (t *trimmer) trim(ctx context.Context, c stored.Cluster, o status.Observation, now time.Time) error {
-	t.last = now
-	ctx, cancel := context.WithTimeout(ctx, stored.CleanTime)
-	defer cancel()
+	state, err := c.Backlog(ctx, o.Pipeline)
+	if err != nil || len(state.Topics) == 0 {
+		t.next = now.Add(min(t.next.Sub(now), shortestReplicaPause)) // the tasks are about to create the topics
+		return err
+	}
+	owner := stored.RetentionOwner(o.Spec.Name)
+	notes, err := c.SinkNotes(ctx, owner)
+	if err != nil {
+		return err
+	}
+	if t.marks == nil {
+		t.marks = map[string]backlog.Marks{}
+		_ = json.Unmarshal(notes[marksNote], &t.marks) // without them, the records only stay longer
+	}
 	admin, err := kafka.NewAdmin(ctx, c.Kafka())
 	if err != nil {
 		return err
 	}
 	defer admin.Close()
-	passed, err := stored.PassedOffsets(ctx, admin, o.Pipeline)
-	if err != nil {
-		return err
+	delivered, needsNote := state.Delivered(), false
+	maps.DeleteFunc(t.marks, func(topic string, _ backlog.Marks) bool { return delivered[topic] == 0 })
+	for _, topic := range slices.Sorted(maps.Keys(delivered)) {
+		keep := retentionOf(ctx, c, admin, o.Pipeline, topic, notes)
+		if keep < 0 {
+			continue
+		}
+		if due := now.Add(keep / backlog.MarksPerRetention); due.Before(t.next) {
+			t.next = due
+		}
+		first := state.Topics[topic].First
+		if !t.marks[topic].IsDue(now, keep) || hasHaltedSink(o, topic) {
+			continue
+		}
+		var before int64
+		t.marks[topic], before = t.marks[topic].Add(backlog.Mark{At: now, Delivered: delivered[topic]}, keep)
+		needsNote = needsNote || keep >= defaultRetention && backlog.Removable(delivered[topic]) > first
+		if before > first {
+			failure := admin.DeleteRecords(ctx, topic, map[int32]int64{0: before})
+			if failure == nil || kafka.Denied(failure) {
+				t.refusal = cmp.Or(failure, err)
+			}
+			err = cmp.Or(err, failure)
+		}
 	}
-	maps.DeleteFunc(passed, func(topic string, _ int64) bool { return len(c.Readers(topic)) > 0 })
-	due := t.due(mark{now, passed}, retention(o.Pipeline))
-	for _, topic := range slices.Sorted(maps.Keys(due)) {
-		err = cmp.Or(err, admin.DeleteRecords(ctx, topic, map[int32]int64{0: due[topic]}))
-	}
-	if len(due) > 0 && (err == nil || kafka.Denied(err)) {
-		t.refusal = err
+	if needsNote {
+		value, _ := json.Marshal(t.marks) // it has only times and numbers
+		err = cmp.Or(err, c.SaveNotes(ctx, owner, []connectors.Note{{Name: marksNote, Value: value}}))
 	}
 	return err
 }
 
-// due adds a mark, and returns the offsets before which the topics need no records.
-func (t *trimmer) due(latest mark, retention time.Duration) map[string]int64 {
-	t.marks = append(t.marks, latest)
-	young := slices.IndexFunc(t.marks, func(m mark) bool { return latest.at.Sub(m.at) < retention })
-	if young == 0 {
-		return nil
+// retentionOf returns how long a topic keeps its delivered records. It is negative for no limit.
+// Nobody knows the place of a reader outside the pipeline, so such a reader gets the time that
+// Kafka would give it.
+func retentionOf(
+	ctx context.Context, c stored.Cluster, admin *kafka.Admin, p *stored.Pipeline, topic string,
+	notes map[string]json.RawMessage,
+) time.Duration {
+	own := retention(p)
+	if own > 0 && len(c.Readers(topic)) == 0 {
+		return own
 	}
-	before := map[string]int64{}
-	for topic, offset := range t.marks[young-1].passed {
-		for _, later := range t.marks[young:] { // a reader may have gone back, or the topic may be a new one
-			offset = min(offset, later.passed[topic])
-		}
-		// One record stays: after a crash, the embedded broker finds a partition's end in its last file.
-		if offset > 1 {
-			before[topic] = offset - 1
-		}
+	kafkas := kafka.ParseRetention(string(notes[formerRetentionNote+topic]))
+	if kafkas == 0 {
+		kafkas = cmp.Or(admin.DefaultRetention(ctx, topic), kafkaRetention)
 	}
-	t.marks = t.marks[young:]
-	return before
+	if kafkas < 0 {
+		return kafkas
+	}
+	return max(own, kafkas, choreEvery*backlog.MarksPerRetention)
 }
 
-// needsNoEarlierRecords reports whether all sinks say that they hold no table back. The changes of
-// such a table lie before the sink's offset.
-func needsNoEarlierRecords(o status.Observation) bool {
-	isHeld := func(t api.TableProgress) bool {
-		hasFailure := t.State == api.TableSuspended || t.Cause != "" // a table with parked keys is streaming
-		return hasFailure || t.State == api.TablePaused || t.State == api.TableCatchingUp
-	}
-	for _, m := range o.With(api.RoleTarget) {
-		var tables []api.TableProgress
-		for _, task := range o.Reports[m.Name].Tasks {
-			tables = append(tables, task.Tables...)
-		}
-		if !o.Runs(m) || len(tables) == 0 || slices.ContainsFunc(tables, isHeld) {
-			return false
-		}
-	}
-	return true
+// hasHaltedSink reports whether a sink of a topic does not run. Its target may come back from a
+// backup, and then needs the records within the retention before the outage.
+func hasHaltedSink(o status.Observation, topic string) bool {
+	return slices.ContainsFunc(o.With(api.RoleTarget), func(m stored.Member) bool {
+		return slices.Contains(m.Inputs(), topic) && !o.Runs(m)
+	})
 }
