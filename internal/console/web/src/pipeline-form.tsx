@@ -13,6 +13,7 @@ import {
   type Systems,
 } from './api-pipelines.ts'
 import { ask, Failure, get, own } from './api.ts'
+import { DiscardChoice, discardQuery } from './discard-choice.tsx'
 import { me } from './live.ts'
 import { Answered, attempt, useAnswer, useChange } from './parts.tsx'
 import { isFiles } from './pipeline-address.ts'
@@ -106,6 +107,7 @@ function Form({ systems, stored }: Known): JSX.Element {
   const [plan, setPlan] = useState<Plan>()
   const [issues, setIssues] = useState<Issue[]>([])
   const [leftovers, setLeftovers] = useState<Leftover[]>()
+  const discards = useRef(false)
   const [moves, setMoves] = useState(0)
   const [busy, setBusy] = useState(false)
   const element = useRef<HTMLFormElement>(null)
@@ -146,6 +148,7 @@ function Form({ systems, stored }: Known): JSX.Element {
     const found = await issuesOf(draft, () => ask('POST', `${own}/pipeline-plans`, planned))
     const first = stages.find((s) => found.issues.some((issue) => isError(issue) && stageOf(issue.path) === s))
     setPlan(found.plan)
+    if (stage !== 'plan') discards.current = false
     if (first && position(first) < position(next)) return show(first, found.issues)
     show(next, next === 'plan' ? found.issues : [])
   }
@@ -154,7 +157,8 @@ function Form({ systems, stored }: Known): JSX.Element {
     if (stored && JSON.stringify((await get<StoredPipeline>(path)).spec) !== JSON.stringify(stored)) {
       throw new Error(t.changedMeanwhile)
     }
-    const saved = await ask<StoredPipeline>(stored ? 'PUT' : 'POST', stored ? path : `${own}/pipelines`, spec)
+    const edit = path + discardQuery(discards.current)
+    const saved = await ask<StoredPipeline>(stored ? 'PUT' : 'POST', stored ? edit : `${own}/pipelines`, spec)
     if (saved.leftovers) setLeftovers(saved.leftovers)
     else go(['pipelines', spec.pipeline])
   }
@@ -224,6 +228,9 @@ function Form({ systems, stored }: Known): JSX.Element {
           <PlanView plan={plan} findings={issues}>
             <Route name={spec.pipeline} spec={spec} connectors={[]} planned={systems} />
           </PlanView>
+        )}
+        {stage === 'plan' && plan?.problems.some((p) => p.code === 'changes-wait') && (
+          <DiscardChoice change={(chosen) => (discards.current = chosen)} />
         )}
       </fieldset>
       <div class="bar actions">

@@ -158,7 +158,8 @@ function Actions(p: { name: string; state: string; deleted: (left: Leftover[]) =
       action: t.delete,
       danger: true,
       run: async () => {
-        const { leftovers } = await ask<{ leftovers: Leftover[] }>('DELETE', pipelinePath(p.name, `?clean=${clean}`))
+        const query = clean ? '?clean=true' : '?keep_slots=true'
+        const { leftovers } = await ask<{ leftovers: Leftover[] }>('DELETE', pipelinePath(p.name, query))
         p.deleted(leftovers)
       },
     }

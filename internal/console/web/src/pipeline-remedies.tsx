@@ -4,6 +4,7 @@ import type { JSX } from 'preact'
 import { pipelinePath, type Check, type StartCheck } from './api-pipelines.ts'
 import type { Status, StatusProblem, WaitingRepair } from './api-status.ts'
 import { ask } from './api.ts'
+import { DiscardChoice, discardQuery } from './discard-choice.tsx'
 import { Paged } from './paged.tsx'
 import { attempt, number, question, Table, type Question } from './parts.tsx'
 import { answerScopes, concerns, isCounted, isHold, repairsIn, tablesOf, type Remedy } from './problem-groups.ts'
@@ -41,15 +42,22 @@ export function applyRemedy(remedy: Remedy, status: Status, problems: StatusProb
     case 'remove':
       question.value = tableQuestion(remedy, status, tables, problems)
       return
-    case 'reset':
+    case 'reset': {
+      let discards = false
       question.value = {
         title: t.remedies.reset,
         text: t.problems.resetText,
-        detail: <Effects status={status} problems={problems} />,
+        detail: (
+          <>
+            <Effects status={status} problems={problems} />
+            <DiscardChoice change={(chosen) => (discards = chosen)} />
+          </>
+        ),
         action: t.remedies.reset,
         danger: true,
-        run: () => ask('POST', pipelinePath(status.name, '/reload')),
+        run: () => ask('POST', pipelinePath(status.name, `/reload${discardQuery(discards)}`)),
       }
+    }
   }
 }
 
@@ -113,6 +121,7 @@ export function tableQuestion(
 ): Question {
   const t = texts.value.pipeline
   const removeText = new Set(status.tables.map((x) => x.target)).size > 1 ? t.removeEverywhere : t.removeText
+  let discards = false
   return {
     title: `${t.actions[action]} ${tables.length === 1 ? tables[0] : t.tableCount(number(tables.length))}`,
     text: action === 'reload' ? t.reloadText : removeText,
@@ -120,12 +129,14 @@ export function tableQuestion(
       <>
         {action === 'reload' && problems.length > 0 && <p class="notice">{t.problems.causeFirst}</p>}
         <Effects status={status} tables={action === 'reload' ? tables : []} problems={problems} />
+        {action === 'remove' && <DiscardChoice change={(chosen) => (discards = chosen)} />}
       </>
     ),
     action: t.actions[action],
     danger: true,
     run: async () => {
-      for (const table of tables) await ask('POST', pipelinePath(status.name, '/tables'), { action, table })
+      const choice = discards ? { discard_waiting: true } : {}
+      for (const table of tables) await ask('POST', pipelinePath(status.name, '/tables'), { action, table, ...choice })
     },
   }
 }

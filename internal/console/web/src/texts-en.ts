@@ -16,6 +16,7 @@ export const en = {
   loading: 'Loading…',
   retry: 'Try again',
   cancel: 'Cancel',
+  discardWaiting: 'Give up the waiting changes that cannot be delivered first',
   close: 'Close',
   mayRead: 'Your login is read-only.',
 

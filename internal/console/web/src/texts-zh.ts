@@ -18,6 +18,7 @@ export const zh: typeof en = {
   loading: '正在加载…',
   retry: '重试',
   cancel: '取消',
+  discardWaiting: '放弃无法先行投递的待处理变更',
   close: '关闭',
   mayRead: '您只能查看，不能更改。',
 
