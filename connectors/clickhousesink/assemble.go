@@ -50,7 +50,7 @@ func (t *task) assemble(
 		views: t.views, swapper: swapper,
 	}
 	router := &recordRouter{
-		cfg: t.cfg, events: tables.Reader{Sink: "clickhouse"}, byTopic: byTopic,
+		cfg: t.cfg, events: tables.NewReader("clickhouse", tc.Config, t.cfg.mode.deletes), byTopic: byTopic,
 		namer:  tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)},
 		owners: tables.NewOwners(tc, keyTableFormat, t.cfg.mode.format),
 	}

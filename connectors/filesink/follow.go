@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -133,7 +134,7 @@ func (*task) PlanTargets(
 	dates := follow.OddDatesByTopic(surveyed)
 	plan := func(_ context.Context, p *connectors.TargetPlan, topic string, src *record.Table) (err error) {
 		p.Name = s.layout.tableDir(src, topic)
-		p.Query = s.firstQuery(p.Name, src, tables.FollowingOf(config))
+		p.Query = s.firstQuery(p.Name, src, followingOf(config))
 		for i := range src.Columns {
 			c, typ := &src.Columns[i], s.typeOf(src, i)
 			p.Columns = append(p.Columns, connectors.ColumnPlan{
@@ -152,4 +153,12 @@ func (*task) PlanTargets(
 		config[tables.Merge] = "true"
 	}
 	return follow.PlanTargets(ctx, config, surveyed, plan)
+}
+
+// followingOf reads the shared keys. Files keep all rows anyway, so the marks of reloads are off by
+// default: readers would have to know them.
+func followingOf(config map[string]string) tables.Following {
+	f := tables.FollowingOf(config)
+	f.Truncate = f.Truncate && strings.TrimSpace(config[tables.TruncateEnabled]) != ""
+	return f
 }

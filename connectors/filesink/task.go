@@ -80,7 +80,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 		return err
 	}
 	t.tc, t.epoch, t.void, t.parts = tc, tc.Epoch, tc.VoidBelow, map[connectors.TopicPartition]*part{}
-	t.following, t.owners = tables.FollowingOf(tc.Config), tables.NewOwners(tc, Layout, t.layout.text)
+	t.following, t.owners = followingOf(tc.Config), tables.NewOwners(tc, Layout, t.layout.text)
 	if !strings.HasPrefix(t.shown, bucket.Scheme) {
 		if err := os.MkdirAll(t.shown, 0o755); err != nil {
 			return configdef.Errorf("%s: %w", configdef.Ref(Path), err)

@@ -70,7 +70,8 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	}
 	t.tc, t.v, t.strategy = tc, v, strategies[v.String(keyStrategy)]
 	t.values = converter{plain: v.String(keyTypes) == "plain", idDocument: v.String(keyID) == "document"}
-	t.pending, t.own, t.events = map[target]*pending{}, map[target]bool{}, tables.Reader{Sink: "mongodb-sink"}
+	t.pending, t.own = map[target]*pending{}, map[target]bool{}
+	t.events = tables.NewReader("mongodb-sink", tc.Config, t.v.Bool(keyDeletes))
 	t.names = tables.Namer{Format: v.String(keyCollection), Routes: tables.RoutesOf(v)}
 	var err error
 	if t.client, err = connect(ctx, v); err != nil {

@@ -15,25 +15,53 @@ import (
 
 // The values of cascade.mode.
 const (
+	cascadeAuto     = "auto"
+	cascadeStop     = "stop"
 	cascadeReport   = "report"
 	cascadeDescribe = "describe"
 	cascadeReload   = "reload"
 )
 
 var cascadeKey = configdef.Key{
-	Name: "cascade.mode", Type: configdef.String, Default: cascadeReport, Group: cdc.GroupEvents,
-	OneOf: []string{cascadeReport, cascadeDescribe, cascadeReload},
-	Doc: "What to do about foreign key cascades, which MariaDB and MySQL before 9.6 do not log. report: the status " +
+	Name: "cascade.mode", Type: configdef.String, Default: cascadeAuto, Group: cdc.GroupEvents,
+	OneOf: []string{cascadeAuto, cascadeStop, cascadeReport, cascadeDescribe, cascadeReload},
+	Doc: "What to do about foreign key cascades, which MariaDB and MySQL before 9.6 do not log. auto: reload with " +
+		"table events, or else stop. stop: the task fails before a change that may cascade. report: the status " +
 		"names the tables. reload: the connector reloads them after a cascade. describe: the sql sink repeats the " +
 		"cascade, and the connector reloads only where that is not exact; this needs stream.topic. With " +
-		"complete.changes.enabled, the connector writes the changed rows instead. Both need table.events.enabled.",
+		"complete.changes.enabled, the connector writes the changed rows instead. reload and describe need " +
+		"table.events.enabled.",
+}
+
+// cascadeModeOf returns the value of cascade.mode, or what auto stands for.
+func cascadeModeOf(v configdef.Values) string {
+	switch mode := v.String(cascadeKey.Name); {
+	case mode != cascadeAuto:
+		return mode
+	case v.Bool(connectors.TableEventsKey):
+		return cascadeReload
+	}
+	return cascadeStop
+}
+
+// checkCascadeMode refuses the modes that need table events in a config without them.
+func checkCascadeMode(v configdef.Values) []configdef.Problem {
+	if mode := v.String(cascadeKey.Name); mode == cascadeReload || mode == cascadeDescribe {
+		return cdc.NeedsEvents(v, cascadeKey)
+	}
+	return nil
+}
+
+// tellsCascades reports whether the sinks learn of cascades, by descriptions, rows or reloads.
+func (s *settings) tellsCascades() bool {
+	return s.cascades == cascadeDescribe || s.cascades == cascadeReload
 }
 
 // noForeignKeyChecks is the flag of a row event from a session with foreign_key_checks=0.
 const noForeignKeyChecks = 2
 
 func (s *stream) followsCascades() bool {
-	return s.set.cascades != cascadeReport && !s.server.logsCascades
+	return s.set.tellsCascades() && !s.server.logsCascades
 }
 
 func cascades(key *connectors.ForeignKey) bool {
@@ -153,7 +181,7 @@ func (s *stream) doubtCascades(q *statement, c *tableChange) {
 // does not know which further tables cascade to that parent.
 func (s *settings) unfollowed(keys []connectors.ForeignKey) (names []string) {
 	for i := range keys {
-		if key := &keys[i]; cascades(key) && (s.cascades == cascadeReport || !s.filter.table(parentOf(key))) {
+		if key := &keys[i]; cascades(key) && (!s.tellsCascades() || !s.filter.table(parentOf(key))) {
 			names = append(names, key.Name)
 		}
 	}

@@ -211,8 +211,14 @@ func (s *settings) cascadeFinding(id tableID, keys []string, info *serverInfo) c
 		Message: fmt.Sprintf("The binlog has no events for rows that foreign key cascades change in table %s (%s)",
 			id, strings.Join(keys, ", ")),
 	}
+	if !s.TableEvents {
+		f.Fix += f.Mentions.Sprintf(" and set %s=true", configdef.Ref(connectors.TableEventsKey))
+	}
 	if s.cascades == cascadeReport {
 		f.Fix += f.Mentions.Sprintf(" and set %s=reload", configdef.Ref(cascadeKey.Name))
+	}
+	if s.cascades == cascadeStop {
+		f.Message += ". The source stops before a change that may cascade"
 	}
 	f.Fix += ", or remove CASCADE and SET NULL from the foreign keys, " +
 		"and change these rows in the application or by triggers"

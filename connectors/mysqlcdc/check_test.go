@@ -329,7 +329,7 @@ func TestReplacedTables(t *testing.T) {
 			run("CREATE TABLE "+table+" (id INT PRIMARY KEY)", "INSERT INTO "+table+" VALUES (1)")
 		}
 		run("CREATE TABLE keyless (n INT)", "INSERT INTO keyless VALUES (1)")
-		configs := []map[string]string{config(srv, name), config(srv, name, "skipped.operations", "none")}
+		configs := []map[string]string{config(srv, name, "skipped.operations", "t"), config(srv, name)}
 		tasks := []*tested{open(t, configs[0], nil), open(t, configs[1], nil)}
 		for _, task := range tasks {
 			until(t, task, snapshotDone)

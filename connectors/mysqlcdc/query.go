@@ -146,6 +146,7 @@ func (s *stream) query(ctx context.Context, e *replication.BinlogEvent, ev *repl
 			s.log.Debug("the connector cannot parse a statement, and reads the table definitions again", "statement", head(ev.Query), "err", perr)
 		}
 		s.tracker.noteStatement(&q, changes, perr == nil)
+		s.cascadeGuard.noteStatement(changes, perr == nil)
 		s.ownCount()
 		// A DDL statement counts as one row event, so that a restart neither repeats nor forgets its record (I3).
 		if s.count() {

@@ -211,6 +211,11 @@ func (s *stream) deliver(ctx context.Context, e *replication.BinlogEvent, sh *sh
 		s.unwritten = ""
 	}
 	if !sh.captured && !sh.signals || s.snap.Dropping(sh.id) || !s.count() || !s.xa && !s.admits(sh) {
+		if !sh.captured && s.count() {
+			if err := s.stopAtCascade(ctx, sh, body, nil, nil); err != nil {
+				return err
+			}
+		}
 		if s.snap.Announces() && s.count() {
 			s.snap.ParentChanged(sh.id, body.op)
 		}
@@ -301,6 +306,9 @@ func (s *stream) emitRows(ctx context.Context, e *replication.BinlogEvent, sh *s
 		}
 		s.takenOver = false
 		src.Row = int32(i)
+		if err := s.stopAtCascade(ctx, sh, body, first, second); err != nil {
+			return err
+		}
 		if first, second, err = s.cascade(ctx, sh, body, first, second, &src); err != nil {
 			return err
 		}

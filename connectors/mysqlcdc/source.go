@@ -62,7 +62,10 @@ func init() {
 
 const debeziumClass = "io.debezium.connector.mysql.MySqlConnector"
 
-var debeziumDefaults = map[string]string{keyTombstones: "true", keySchemaChanges: "true", cdc.KeyHeaders: "true"}
+var debeziumDefaults = map[string]string{
+	keyTombstones: "true", keySchemaChanges: "true", cdc.KeyHeaders: "true", cdc.KeySkipped: "t",
+	cascadeKey.Name: cascadeReport,
+}
 
 // validate asks the server.
 func validate(ctx context.Context, config map[string]string) []configdef.Problem {

@@ -163,7 +163,7 @@ func checkTogether(v configdef.Values) []configdef.Problem {
 	return slices.Concat(
 		cdc.CheckExclusive(v, [2]string{keyDBInclude, keyDBExclude}, [2]string{keyTableInclude, keyTableExclude},
 			[2]string{keyColInclude, keyColExclude}),
-		cdc.CheckTogether(v, keySSLCert, keySSLKey), cdc.NeedsEvents(v, cascadeKey),
+		cdc.CheckTogether(v, keySSLCert, keySSLKey), checkCascadeMode(v),
 	)
 }
 
@@ -235,7 +235,7 @@ func parseSettings(cluster, connector string, config map[string]string) (*settin
 		serverID: uint32(v.Int(keyServerID)), sslMode: v.String(keySSLMode), sslCA: v.String(keySSLCA), sslCert: v.String(keySSLCert), sslKey: v.String(keySSLKey),
 		access:         dbaccess.From(v),
 		connectTimeout: v.Duration(keyConnectTimeout), schemaChanges: v.Bool(keySchemaChanges), query: v.Bool(keyQuery),
-		statements: v.Bool(keyStatements), cascades: v.String(cascadeKey.Name),
+		statements: v.Bool(keyStatements), cascades: cascadeModeOf(v),
 	}
 	if m, ok := map[string]string{"disable": "disabled", "trust": "required", "verify-ca": "verify_ca", "verify-full": "verify_identity"}[s.sslMode]; ok {
 		s.sslMode = m

@@ -63,6 +63,7 @@ type stream struct {
 	delivered     bool       // a row of the transaction in progress was emitted
 	undo          undoLog
 	children      childWriter
+	cascadeGuard  cascadeGuard
 	cascadeMarks  *snapshot.CascadeMarks[tableID]
 	// What of the first transaction was delivered before the restart.
 	skipEvent, skipRow int64

@@ -241,6 +241,11 @@ func (m *miner) take(ctx context.Context, r *redo) error {
 			t.close()
 		}
 	case codeDDL:
+		if m.tables[r.owner+"."+r.table] != nil && isTruncation(r.sql) && !m.set.skip[record.OpTruncate] {
+			return needsSnapshot(configdef.Errorf("%s was truncated, and the log does not name the removed rows: "+
+				"empty the copies, or set %s to let them keep these rows", where(),
+				configdef.Ref(keySkipped+"=t")))
+		}
 		if m.tables[r.owner+"."+r.table] != nil || r.table != "" && m.set.reads(r.owner, r.table) {
 			m.log.Info("a captured table has changed", "table", r.owner+"."+r.table, "scn", r.scn)
 			return errReload
@@ -254,6 +259,13 @@ func (m *miner) take(ctx context.Context, r *redo) error {
 		}
 	}
 	return nil
+}
+
+// isTruncation reports whether a DDL statement empties a table or one of its partitions.
+func isTruncation(sql string) bool {
+	words := strings.Fields(strings.ToUpper(sql))
+	at := slices.Index(words, "TRUNCATE")
+	return at >= 0 && at+1 < len(words) && slices.Contains([]string{"TABLE", "PARTITION", "SUBPARTITION"}, words[at+1])
 }
 
 // deliver writes a transaction.

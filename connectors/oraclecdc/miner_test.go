@@ -161,6 +161,22 @@ func poll(t *testing.T, s *script, offset map[string]any, n int, more ...string)
 	}
 }
 
+func TestTruncationStopsTheSource(t *testing.T) {
+	for skipped, stops := range map[string]bool{"": true, "t": false} {
+		config := map[string]string{keyHost: "db", keyUser: "cdc", keyService: "ORCL", keyPrefix: "shop"}
+		config[keySchemaInclude], config[keySkipped] = "SHOP", skipped
+		set, problems := parseSettings(config)
+		if len(problems) > 0 {
+			t.Fatal(problems)
+		}
+		m := &miner{set: set, log: slog.New(slog.DiscardHandler), tables: map[string]*table{"SHOP.ORDERS": {}}}
+		err := m.take(t.Context(), &redo{code: codeDDL, owner: "SHOP", table: "ORDERS", sql: "truncate table orders"})
+		if code, _ := connectors.CodeOf(err); (code == connectors.CodePositionLost) != stops {
+			t.Errorf("skipped.operations=%s: %v", skipped, err)
+		}
+	}
+}
+
 func changes(list []polled) (out []string) {
 	for _, p := range list {
 		out = append(out, p.changes...)

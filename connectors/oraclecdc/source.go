@@ -14,9 +14,11 @@ import (
 
 const version = "0.1.0"
 
+const debeziumClass = "io.debezium.connector.oracle.OracleConnector"
+
 func init() {
 	connectors.Register(connectors.Plugin{
-		Class: "oracle", Aliases: []string{"io.debezium.connector.oracle.OracleConnector"}, Kind: connectors.KindSource, Version: version,
+		Class: "oracle", Aliases: []string{debeziumClass}, Kind: connectors.KindSource, Version: version,
 		Doc:  "Captures the rows of Oracle tables and all their changes, with a flashback query and LogMiner. Not yet tested on a real Oracle database.",
 		Spec: spec, KeyConverter: "json", ValueConverter: "canal-json", Validate: validate, CheckOffset: checkOffset, NewSource: func() connectors.SourceTask { return &source{connect: connect} },
 	})

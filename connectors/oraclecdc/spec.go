@@ -74,7 +74,12 @@ var spec = func() *configdef.Spec {
 		{Name: keySnapshotMode, Type: configdef.String, Default: "initial", OneOf: []string{"initial", "initial_only", "no_data", "when_needed"}, Importance: configdef.High, Group: cdc.GroupSnapshot, Doc: "initial: reads all rows once, then the log. initial_only: stops after reading. no_data: reads only the log, from now on. when_needed: like initial, but reads all rows again if the server no longer has the log at the stored offset."},
 		{Name: keyFetch, Type: configdef.Int, Default: "10000", HasMin: true, Min: 1, HasMax: true, Max: 1000000, Importance: configdef.Low, Group: cdc.GroupSnapshot, Doc: "Number of rows that one query of the snapshot reads, in the order of the primary key. If a table's key has other types than numbers and text, one query reads the whole table, and a restart of the task repeats it."},
 		{Name: keyTombstones, Type: configdef.Boolean, Default: "false", Group: cdc.GroupEvents, Doc: "Whether the connector writes a tombstone (same key, null value) after each delete, for compacted topics."},
-		{Name: keySkipped, Type: configdef.List, Default: "none", OneOf: []string{"c", "u", "d", "t", "none"}, Group: cdc.GroupEvents, Doc: "Operations to leave out: c (create), u (update), d (delete), t (truncate, which this connector never writes), or none."},
+		{
+			Name: keySkipped, Type: configdef.List, Default: "none", OneOf: []string{"c", "u", "d", "t", "none"},
+			Group: cdc.GroupEvents,
+			Doc: "Operations to leave out: c (create), u (update), d (delete), t (truncate, at which the " +
+				"connector otherwise stops), or none.",
+		},
 		{Name: keyDecimal, Type: configdef.String, Default: "precise", OneOf: []string{"precise", "double", "string"}, Group: cdc.GroupColumns, Doc: "How debezium-json writes NUMBER. precise: bytes of the unscaled number. double: can lose digits. string: all digits. canal-json always writes all digits."},
 		{Name: keyTimePrecision, Type: configdef.String, Default: "adaptive", OneOf: []string{"adaptive", "adaptive_time_microseconds", "connect", "microseconds", "nanoseconds", "isostring"}, Group: cdc.GroupColumns, Doc: "How debezium-json writes dates and times."},
 		{Name: keyBinary, Type: configdef.String, Default: "bytes", OneOf: []string{"bytes", "base64", "base64-url-safe", "hex"}, Group: cdc.GroupColumns, Doc: "How debezium-json writes RAW."},
@@ -169,6 +174,8 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 	s.context = cdc.ContextTableOf(v)
 	skipped := v.List(keySkipped)
 	s.skip = map[record.Op]bool{record.OpCreate: slices.Contains(skipped, "c"), record.OpUpdate: slices.Contains(skipped, "u"), record.OpDelete: slices.Contains(skipped, "d")}
+	hasDebeziumDefault := config["connector.class"] == debeziumClass && config[keySkipped] == ""
+	s.skip[record.OpTruncate] = hasDebeziumDefault || slices.Contains(skipped, "t")
 	for key, to := range map[string]*[]*regexp.Regexp{keySchemaInclude: &s.schemaIn, keySchemaExclude: &s.schemaOut, keyTableInclude: &s.tableIn, keyTableExclude: &s.tableOut, keyColInclude: &s.colIn, keyColExclude: &s.colOut} {
 		*to, _ = cdc.CompileList(v.List(key)) // the spec's check compiled them already
 	}

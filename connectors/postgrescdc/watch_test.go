@@ -252,7 +252,7 @@ var migrations = map[string]migration{
 		"ALTER TABLE @ ADD n text DEFAULT 'x', ALTER v SET NOT NULL", "CREATE INDEX ON @ (v)", "INSERT INTO @ VALUES (3,3)",
 	}},
 	"vacuumed":  {quiet: true, change: []string{"VACUUM FULL @"}},
-	"truncated": {quiet: true, change: []string{"TRUNCATE @"}, finding: "set skipped.operations=none"},
+	"truncated": {quiet: true, change: []string{"TRUNCATE @"}},
 	"replaced": {
 		create:  plainTable + ";" + stagedTable,
 		change:  []string{"DROP TABLE @; ALTER TABLE x_@ RENAME TO @; PUBLISH"},

@@ -22,7 +22,7 @@ type router struct {
 
 func newRouter(tc connectors.TaskContext, v configdef.Values) *router {
 	return &router{
-		events:  tables.Reader{Sink: "elasticsearch"},
+		events:  tables.NewReader("elasticsearch", tc.Config, v.Bool(keyDeletes)),
 		keys:    tables.Keys{Plain: "_id"}, // documentOf leaves a key column of this name out of the document
 		names:   tables.Namer{Format: v.String(keyIndex), Routes: tables.RoutesOf(v)},
 		owners:  tables.NewOwners(tc, keyIndex, v.String(keyIndex)),

@@ -36,7 +36,8 @@ type changeSet struct {
 
 func newChangeSet(s *schema) *changeSet {
 	t := &changeSet{
-		session: s.session, schema: s, counts: s.counts, events: tables.Reader{Sink: "sql"}, keyer: newKeyer(s.v),
+		session: s.session, schema: s, counts: s.counts, keyer: newKeyer(s.v),
+		events:  tables.NewReader("sql", s.tc.Config, s.v.Bool(DeleteEnabled)),
 		pending: map[string]*pending{},
 	}
 	s.changed = func(table string) {

@@ -18,8 +18,14 @@ const (
 
 // jdbcDefaults are theirs, which an unchanged config relies on.
 var jdbcDefaults = map[string]map[string]string{
-	confluentClass: {TableFormat: "${topic}", InsertMode: "insert", DeleteEnabled: "false", AutoCreate: "false", KeyMode: "none", BatchSize: "3000"},
-	debeziumClass:  {TableFormat: "${topic}", InsertMode: "insert", DeleteEnabled: "false", AutoCreate: "false", KeyMode: "none"},
+	confluentClass: {
+		TableFormat: "${topic}", InsertMode: "insert", DeleteEnabled: "false", AutoCreate: "false", KeyMode: "none",
+		BatchSize: "3000", TruncateEnabled: "false",
+	},
+	debeziumClass: {
+		TableFormat: "${topic}", InsertMode: "insert", DeleteEnabled: "false", AutoCreate: "false", KeyMode: "none",
+		TruncateEnabled: "false",
+	},
 }
 
 // Debezium's keys for what Confluent's fields.whitelist does, and more.

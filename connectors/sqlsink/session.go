@@ -47,6 +47,7 @@ func newSession(ctx context.Context, tc connectors.TaskContext) (*session, error
 		dialect: d, traits: d.Traits(), sql: sqlText{d, v.String(ZeroDates) == "null"}, connector: c,
 		choices: choicesOf(tc.Config, isPostgres(d)),
 	}
+	t.following.Truncate = v.Bool(TruncateEnabled) // the classes of JDBC sinks have another default
 	t.db, err = c.Connect(ctx)
 	if err != nil {
 		return t, err

@@ -104,7 +104,13 @@ func ownKeys() []configdef.Key {
 			Doc: "How the sink writes rows. upsert: by primary key, so that repeated records change nothing. insert: only inserts; an existing row is an error of the record, and tables without a key work too. update: only changes existing rows, and skips others (the status counts them as rows.not.there).",
 		},
 		{Name: DeleteEnabled, Type: configdef.Boolean, Default: "true", Importance: configdef.Medium, Group: "Table", Doc: "Whether the sink deletes rows that the source has deleted. Otherwise they stay."},
-		{Name: TruncateEnabled, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: "Table", Doc: "Whether the sink empties the target table when the source table is truncated. Otherwise a truncation is an error of its record. With table events, the sink also deletes the rows that a new snapshot of a table does not find."},
+		{
+			Name: TruncateEnabled, Type: configdef.Boolean, Default: "true", Importance: configdef.Medium,
+			Group: "Table",
+			Doc: "Whether the sink empties the target table when the source table is truncated. Otherwise a " +
+				"truncation is an error of its record. With table events, the sink also deletes the rows that a new " +
+				"snapshot of a table does not find. " + tables.TruncateDefaultDoc,
+		},
 		tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.KeylessKey(),
 		tables.ShapeKey(tables.SoftDelete, tables.History), tables.ShardKey(), tables.NULKey(),
 		tables.RoutesKey("Table"), tables.ReplaceKey(), tables.TakeOverKey(), tables.SavesKey(),

@@ -93,7 +93,7 @@ func (t *topicSink) take(ctx context.Context, r *record.Record, index int) error
 	}
 	switch {
 	case c.Op == record.OpTruncate:
-		return t.truncated(ctx, c, name, index)
+		return t.truncated(ctx, r, c, name, index)
 	case c.Op == record.OpDelete && !t.v.Bool(DeleteEnabled):
 		return nil
 	}
@@ -137,10 +137,15 @@ func (t *topicSink) take(ctx context.Context, r *record.Record, index int) error
 }
 
 // truncated: what was there before, and what came before in this batch, is gone.
-func (t *topicSink) truncated(ctx context.Context, c *record.ChangeEvent, name string, index int) error {
+func (t *topicSink) truncated(
+	ctx context.Context, r *record.Record, c *record.ChangeEvent, name string, index int,
+) error {
 	if !t.v.Bool(TruncateEnabled) {
 		return configdef.Errorf("table %s.%s was truncated at the source: set %s=true to truncate the target too, or "+
 			"truncate it yourself and skip the record", c.Table.Database, c.Table.Name, configdef.Ref("truncate.enabled"))
+	}
+	if err := t.names.owners.CheckTruncation(name, r, c.Table); err != nil {
+		return err
 	}
 	p := t.changes.pending[name]
 	if p == nil {

@@ -26,6 +26,8 @@ type rowDecoder struct {
 	follows bool
 	// finder is nil unless the sink has a courier.
 	finder *rowFinder
+	// partitionsOf returns the number of a topic's partitions. It is nil in a helper.
+	partitionsOf func(topic string) (int32, error)
 
 	mu      sync.Mutex // guards: dec, the transforms, labels, trimmer
 	dec     Decoder
@@ -64,6 +66,9 @@ func (d *rowDecoder) decode(r *rows, msgs []kafka.Fetched, outcomes []pipe.Outco
 			stage, err = d.read(r, msgs[i], msgs[i].Topic)
 		default:
 			stage, err = d.readMade(r, &msgs[i], &outcomes[i])
+		}
+		if err == nil {
+			stage, err = deadletter.StageConverter, d.checkTruncationOrder(&msgs[i], r.records[before:])
 		}
 		if err != nil && d.finder != nil && !connectors.IsRetriable(err) {
 			r.truncate(before)

@@ -282,7 +282,6 @@ type loop struct {
 
 	batch
 	changed chan struct{} // closed when the task is to begin anew with another input
-
 }
 
 // place is where a message stands.
@@ -304,6 +303,7 @@ type recordPlace struct {
 func (l *loop) connectParts(dec Decoder) {
 	d, task := l.Deps, l.task
 	l.decoder = newRowDecoder(d, task, dec, l.tables.selectsMessage)
+	l.decoder.partitionsOf = l.countPartitions
 	_, marks := task.(offsetMarker)
 	l.holder = &holder{
 		Deps: d, tables: l.tables, requests: &l.requests, durable: l.offsets.durable,

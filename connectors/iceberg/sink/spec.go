@@ -157,7 +157,12 @@ var spec = configdef.New(
 		Doc: "How the sink replaces and deletes rows. positions: it finds the old rows and marks them, with deletion vectors or, in format version 2, position delete files. equality: it writes their keys, which costs the same for tables of any size, but makes reading slow, and Snowflake, Databricks and PyIceberg do not read such tables. rewrite: it replaces files that contain old rows, for readers that do not support deletes, and for tables with few changes.",
 	},
 	configdef.Key{Name: DeleteEnabled, Type: configdef.Boolean, Default: "true", Importance: configdef.Medium, Group: "Table", Doc: "Whether the sink deletes rows that the source has deleted. Otherwise they stay."},
-	configdef.Key{Name: TruncateEnabled, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: "Table", Doc: "Whether the sink empties the target table when the source table is truncated, and removes the rows that a reload does not find. Otherwise a truncation is an error of its record."},
+	configdef.Key{
+		Name: TruncateEnabled, Type: configdef.Boolean, Default: "true", Importance: configdef.Medium, Group: "Table",
+		Doc: "Whether the sink empties the target table when the source table is truncated, and removes the rows " +
+			"that a reload does not find. Otherwise a truncation is an error of its record. " +
+			tables.TruncateDefaultDoc,
+	},
 	evolution,
 	rounding,
 	tables.ColumnTypesKey(checkChoice), tables.OrderKey(),

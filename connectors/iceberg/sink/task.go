@@ -113,7 +113,7 @@ func (t *task) connect(ctx context.Context, tc connectors.TaskContext) error {
 	t.interval, t.buffer, t.memory.Max = v.Duration(CommitInterval), v.Int(BufferMemory), v.Int(IndexMemory)
 	t.tables, t.taken = map[string]*target{}, map[lane]place{}
 	t.mine = map[connectors.TopicPartition]bool{}
-	t.events, t.left = tables.Reader{Sink: "iceberg"}, tables.Left{Logger: tc.Logger}
+	t.events, t.left = tables.NewReader("iceberg", tc.Config, t.v.Bool(DeleteEnabled)), tables.Left{Logger: tc.Logger}
 	t.keys = tables.Keys{Plain: v.String(PlainKeyColumn)}
 	t.converter = rowConverter{
 		rounder: tables.NewRounder(tc, v), counts: &t.counts, nullsZeroDates: v.String(ZeroDates) == "null",
@@ -322,6 +322,9 @@ func (t *task) readOne(ctx context.Context, r *record.Record, l lane) error {
 		return configdef.Errorf("table %s.%s was truncated at the source: set %s to truncate the target too, or truncate it yourself and skip the record",
 			c.Table.Database, c.Table.Name, configdef.Ref(TruncateEnabled+"=true"))
 	case c.Op == record.OpTruncate:
+		if err := t.owners.CheckTruncation(name, r, c.Table); err != nil {
+			return err
+		}
 		t.add(it, truncate, nil)
 		return nil
 	case c.Table.HasKey() || tables.IsTombstone(c):

@@ -108,8 +108,10 @@ var (
 			"is the table's topic. It needs table.events.enabled.",
 	}
 	SkippedKey = configdef.Key{
-		Name: KeySkipped, Type: configdef.List, Default: "t", OneOf: []string{"c", "u", "d", "t", "none"}, Group: GroupEvents,
-		Doc: "Operations to leave out: c (create), u (update), d (delete), t (truncate), or none.",
+		Name: KeySkipped, Type: configdef.List, Default: "", OneOf: []string{"c", "u", "d", "t", "none"},
+		Group: GroupEvents,
+		Doc: "Operations to leave out: c (create), u (update), d (delete), t (truncate), or none. Empty means none, " +
+			"but t with table events, which tell a truncation as a reload.",
 	}
 )
 
@@ -271,6 +273,7 @@ func ParseOptions(v configdef.Values, connector, version string) Options {
 	for _, name := range v.List(KeyOverrides) {
 		o.Overrides[name] = strings.TrimSuffix(strings.TrimSpace(selects[name]), ";")
 	}
+	o.SkipTruncate = o.TableEvents && len(v.List(KeySkipped)) == 0
 	for _, op := range v.List(KeySkipped) {
 		switch strings.ToLower(op) {
 		case "c":

@@ -49,7 +49,7 @@ type Options struct {
 // TruncateKey declares truncate.enabled for a sink that applies reloads, but no truncation records.
 func TruncateKey() configdef.Key {
 	return configdef.Key{
-		Name: tables.TruncateEnabled, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium,
+		Name: tables.TruncateEnabled, Type: configdef.Boolean, Default: "true", Importance: configdef.Medium,
 		Group: "Schema",
 		Doc: "Whether the sink removes the rows that a reload does not find, as after a truncation. The source needs " +
 			connectors.TableEventsKey + "=true.",

@@ -137,12 +137,14 @@ type Following struct {
 	Shard string
 }
 
-// FollowingOf reads the shared keys of a valid config.
+// FollowingOf reads the shared keys of a valid config. A sink whose TruncateEnabled is off by
+// default must replace Truncate.
 func FollowingOf(config map[string]string) Following {
 	word := func(key string) string { return strings.ToLower(strings.TrimSpace(config[key])) }
 	on := func(key string) bool { return word(key) == "true" }
 	return Following{
-		Truncate: on(TruncateEnabled), Drop: on(DropEnabled), Rename: on(RenameEnabled), Retype: on(RetypeEnabled),
+		Truncate: word(TruncateEnabled) != "false",
+		Drop:     on(DropEnabled), Rename: on(RenameEnabled), Retype: on(RetypeEnabled),
 		Keyless: on(KeylessEnabled), Merge: on(Merge),
 		Shape: cmp.Or(Shape(word(TableShape)), Mirror), Shard: strings.TrimSpace(config[ShardColumn]),
 	}

@@ -16,6 +16,8 @@ type Reader struct {
 	// Sink is its class, for errors.
 	Sink   string
 	events map[string]bool // topics that have change events, not plain rows
+
+	skipsTruncations bool
 }
 
 // Read returns the change that a record tells of; nil where it says nothing on rows. Of a tombstone behind plain rows the key is in Table.MessageKey.
@@ -35,6 +37,8 @@ func (r *Reader) Read(rec *record.Record) (*record.ChangeEvent, error) {
 		return nil, fmt.Errorf("unknown operation %v", c.Op)
 	}
 	switch {
+	case c.Op == record.OpTruncate && r.skipsTruncations:
+		return nil, nil
 	case c.Table.Database != "":
 		if r.events == nil {
 			r.events = map[string]bool{}

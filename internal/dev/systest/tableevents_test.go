@@ -231,8 +231,8 @@ func TestReloadThroughKill(t *testing.T) {
 	})
 	copies := map[string]tablesOf{}
 	for name, config := range map[string][]string{
-		"mirror":  {"truncate.enabled", "true", "tasks.max", "2"},
-		"careful": {},
+		"mirror":  {"tasks.max", "2"},
+		"careful": {"truncate.enabled", "false"},
 		"merged":  {"truncate.enabled", "true", "table.merge.enabled", "true"},
 		"mapped": {
 			"truncate.enabled", "true", "transforms", "m", "transforms.m.type", "mapping",

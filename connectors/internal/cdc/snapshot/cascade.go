@@ -140,7 +140,7 @@ func (n *cascadeFollower[K, P]) ParentRowChanged(
 ) (written bool) {
 	for _, e := range n.announcer.told.childrenOf(id.String()) {
 		if e.Written {
-			written = written || e.fires(t, before, after)
+			written = written || e.Fires(t, before, after)
 			continue
 		}
 		old, known := reference(t, before, e.Key.ParentColumns)

@@ -109,7 +109,7 @@ func (m *CascadeMarks[K]) keysTo(parent K) []childKey[K] {
 // delete.
 func (m *CascadeMarks[K]) RowChanged(id K, t *record.Table, before, after record.Row) {
 	for _, key := range m.keysTo(id) {
-		if !key.Written && key.fires(t, before, after) {
+		if !key.Written && key.Fires(t, before, after) {
 			m.markTree(key.child)
 		}
 	}

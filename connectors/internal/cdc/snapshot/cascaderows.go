@@ -62,7 +62,7 @@ func (n *cascadeFollower[K, P]) WriteCascades(
 
 func (r *cascadeRun[K, P]) follow(ctx context.Context, parent rowChange[K]) error {
 	for _, e := range r.n.announcer.told.childrenOf(parent.id.String()) {
-		if !e.Written || !e.fires(parent.shape, parent.before, parent.after) {
+		if !e.Written || !e.Fires(parent.shape, parent.before, parent.after) {
 			continue
 		}
 		old, next := parent.effect(e.Cascade)
@@ -84,8 +84,8 @@ func (r *cascadeRun[K, P]) follow(ctx context.Context, parent rowChange[K]) erro
 	return nil
 }
 
-// fires reports whether the change of a parent may change its children. after is nil for a delete.
-func (c *Cascade) fires(t *record.Table, before, after record.Row) bool {
+// Fires reports whether the change of a parent may change its children. after is nil for a delete.
+func (c *Cascade) Fires(t *record.Table, before, after record.Row) bool {
 	changes := after == nil && Cascades(c.Key.OnDelete)
 	for _, name := range c.Key.ParentColumns {
 		at := cdc.ColumnIndex(t, name)
