@@ -7,10 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 const (
@@ -299,6 +301,10 @@ func (p *Parking) settle(ctx context.Context, d *drain, m *kafka.Fetched, o *Out
 		p.discard(q, o)
 		if d.maySkip {
 			p.Progress.Discarded(cmp.Or(q.FailedTable, q.Table), q.Row, 1)
+		}
+		if d.maySkip && tableevent.OriginOf(m.Headers) == tableevent.OriginReload { // the copies must keep the row
+			omission := tableevent.Omission{Table: tableOf(m), Cause: contract.OmittedFromReload}
+			return []kafka.Message{omission.Message(p.output)}, true, nil
 		}
 		if q != p.shared { // its omission is in its original place
 			return nil, true, nil

@@ -37,6 +37,8 @@ type table struct {
 	Reloaded int64 `json:"reloaded,omitempty"`
 	// ReloadedMS is when the sink has read the end of the last reload that was no first load or truncation.
 	ReloadedMS int64 `json:"reloaded_ms,omitempty"`
+	// SkippedRow follows the last row of a reload that a user has skipped.
+	SkippedRow int64 `json:"skipped_row,omitempty"`
 	// Destination is the last config.StreamDestination. LoadDue means that its load has not begun.
 	Destination string `json:"destination,omitempty"`
 	LoadDue     bool   `json:"load_due,omitempty"`
@@ -191,6 +193,7 @@ func (c *catalog) observe(ctx context.Context, in *input) error {
 		}
 		t := c.tableOf(m)
 		if t == nil {
+			changed = c.noteOmittedRow(m) || changed
 			continue
 		}
 		if tableevent.Is(m) && m.Offset >= t.Seen {

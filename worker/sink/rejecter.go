@@ -98,7 +98,7 @@ func (j *rejecter) reject(ctx context.Context, m *kafka.Fetched, nth int32, stag
 		return j.holder.holdGroup(ctx, m, failure)
 	case stage == deadletter.StageTransform && j.holder.mustSkip(m, rowOf(cause)):
 		j.holder.noteSkip(j.tables.tableOf(m).Name, cause)
-		return nil
+		return j.tables.noteSkippedRow(ctx, j.tables.tableOf(m), m)
 	case j.holder.suspendsAt(m):
 		// A step names the row, and the user of a pipeline does not know its topics.
 		if code, _ := connectors.CodeOf(cause); !contracts.WaitsForStep(code) && j.Pipeline == "" {
