@@ -34,7 +34,8 @@ const (
 	// them, the reader's offsets were moved, or its target was emptied.
 	CodeRecordsLost Code = "records-lost"
 	// CodeChangesMissed means that the source's log has lacked some changes of a table, so a target of
-	// events has not got them.
+	// events has not got them. The target is degraded until a user sends it rows instead, or
+	// accepts that.
 	CodeChangesMissed Code = "changes-missed"
 	// CodeTruncationOmitted means that a target of events has got no message for a truncation, because
 	// its definition leaves the message out.

@@ -77,7 +77,8 @@ type ReloadRequest struct {
 	// without For replaces the initial snapshot. Other sources ignore Repair.
 	Repair bool `json:"repair,omitempty"`
 	// Equal, in a first request with Repair, means that the copies are equal already. The source then
-	// starts at the end of its log, without a load and without a comparison.
+	// starts at the end of its log, without a load and without a comparison. In any other request,
+	// it means that only the Rows are needed.
 	Equal bool `json:"equal,omitempty"`
 	// Removal applies to the sinks of For. If the reload reaches other sinks too, they get RemoveFew.
 	Removal Removal `json:"removal,omitempty"`
@@ -86,6 +87,12 @@ type ReloadRequest struct {
 	// Planned means that the plan of an edit has shown a user how the reload changes the rows. The sinks
 	// then do not save the former ones.
 	Planned bool `json:"planned,omitempty"`
+	// Wanted lists, separated by commas, the connectors of a target of events that gets the rows
+	// although its origins lack reloads.
+	Wanted string `json:"wanted,omitempty"`
+	// Rows, in an order of the leader, precede the reload. They may have any number of keys. Only a
+	// source that takes a RepairSignal gets them.
+	Rows *RepairRequest `json:"rows,omitempty"`
 }
 
 // Removal says what a sink does with the rows of a copy that a reload has not found.

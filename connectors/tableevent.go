@@ -57,6 +57,8 @@ type TableEvent struct {
 	Confirmed string `json:"confirmed,omitempty"`
 	// Exempt lists the sinks to which Limited does not apply.
 	Exempt string `json:"exempt,omitempty"`
+	// Wanted is that of the reload's ReloadRequest.
+	Wanted string `json:"wanted,omitempty"`
 	// Automatic means that neither the source's log nor the plan of an edit has ordered the event.
 	Automatic bool `json:"automatic,omitempty"`
 	// Doubted means that the source may have missed changes of the table, until its next reload has ended.

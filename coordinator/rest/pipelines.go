@@ -88,7 +88,8 @@ func pipelineRoutes() []route {
 		},
 		{
 			method: http.MethodPost, path: one + "/confirmations", handle: confirmCopies, in: api.Confirmation{},
-			out: ok(api.ConfirmedCopies{}), about: "Confirm the repairs that wait for a user, or keep the copies' rows.",
+			out:   ok(api.ConfirmedCopies{}),
+			about: "Confirm the repairs that wait for a user, keep the copies' rows, or answer for missed changes.",
 		},
 		{
 			method: http.MethodPost, path: one + "/acceptances", handle: acceptTable, in: api.Acceptance{},

@@ -5,10 +5,18 @@ import (
 	"net/http"
 )
 
+// The actions of a Confirmation for a target of events that has missed changes.
+const (
+	SendMissed   = "send-missed"
+	AcceptMissed = "accept-missed"
+)
+
 // Confirmation is the body of POST /millrace/v1/pipelines/{name}/confirmations.
 type Confirmation struct {
-	// Action is confirm to make the copies equal, or keep to leave their rows as they are.
-	Action string `json:"action" enum:"confirm,keep"`
+	// Action is confirm to make the copies equal, or keep to leave their rows as they are. A target
+	// of events takes send-missed to get rows in place of the changes that it has missed, or
+	// accept-missed.
+	Action string `json:"action" enum:"confirm,keep,send-missed,accept-missed"`
 	// Tables and Target limit the answer. Without them, it is for all copies that wait.
 	Tables []string `json:"tables,omitempty"`
 	Target string   `json:"target,omitempty"`

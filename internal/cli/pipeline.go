@@ -21,7 +21,7 @@ func newPipelineCommand(c *client) *cobra.Command {
 		pipelineListCommand(c), pipelineGetCommand(c), pipelineDeleteCommand(c), pipelineTableCommand(c),
 		pipelineReloadCommand(c), newPipelineVerifyCommand(c), newPipelineCutoverCommand(c), newPipelinePreviewCommand(c),
 		pipelineTraceCommand(c), pipelineDeliveriesCommand(c),
-		pipelineSuspendedCommand(c), pipelineConfirmCommand(c), pipelineKeepCommand(c),
+		pipelineSuspendedCommand(c), pipelineConfirmCommand(c), pipelineKeepCommand(c), pipelineMissedCommand(c),
 		pipelineUndoCommand(c), pipelineAcceptCommand(c),
 		pipelineReplayCommand(c),
 		pipelineLogsCommand(c),

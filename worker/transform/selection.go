@@ -20,8 +20,10 @@ import (
 // selection prepares a stream for a target of events. It drops the changes that the target does not
 // want, and gives each of the others a message with its row's key, however the source has packed them.
 type selection struct {
-	codec     *change.Codec
-	origins   []string
+	codec   *change.Codec
+	origins []string
+	// connector is the name of the sink or step that selects.
+	connector string
 	when      *mapping.When
 	oldValues *oldValueWatch
 	// debezium is nil if the messages keep their format.
@@ -34,6 +36,7 @@ func openSelection(v configdef.Values, d runner.Deps) openFunc {
 	return func(context.Context) (_ pipe.Function, err error) {
 		s := &selection{origins: v.List(spec.SelectOrigins), oldValues: newOldValueWatch(d, v.String(spec.SelectWhen))}
 		s.sendsTruncations = d.Settings.Truncations
+		s.connector = d.Connector
 		if s.when, err = mapping.CompileWhen(v.String(spec.SelectWhen)); err == nil {
 			s.codec, err = change.NewCodec(d.Converters)
 		}
@@ -65,7 +68,7 @@ func (s *selection) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outco
 			}
 		case isSample(m):
 			o.Action = pipe.Keep
-		case !slices.Contains(s.origins, tableevent.OriginOf(m.Headers)):
+		case !s.wantsOrigin(m):
 		case tableevent.Has(m.Headers, tableevent.StaleHeader):
 		case tableevent.Has(m.Headers, tableevent.OwnMessageHeader):
 			*o = s.selectOwn(ctx, m)
@@ -81,6 +84,13 @@ func (s *selection) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outco
 		}
 	}
 	return out, ctx.Err()
+}
+
+// wantsOrigin reports whether the target takes changes of a message's origin, or a user has asked
+// for it.
+func (s *selection) wantsOrigin(m *kafka.Fetched) bool {
+	return slices.Contains(s.origins, tableevent.OriginOf(m.Headers)) ||
+		tableevent.MarkOf(m.Headers).IsWantedBy(s.connector)
 }
 
 // addRow adds the selected changes of a message with one row. An update of the key becomes a delete

@@ -46,12 +46,23 @@ func ParseReloadRequests(text string) (ReloadRequests, error) {
 		if r.ID == 0 {
 			return nil, errors.New("each request needs an id above 0")
 		}
+		if r.Rows != nil && !IsValidRepair(r.Rows) {
+			return nil, errors.New("the rows of a request need keys with a value for each column")
+		}
 		var err error
 		if r.tables, err = CompileList([]string{r.Tables}); err != nil {
 			return nil, err
 		}
 	}
 	return list, nil
+}
+
+// IsValidRepair reports whether a request has keys, each with a value for each column, and no more
+// deletes than keys.
+func IsValidRepair(r *connectors.RepairRequest) bool {
+	isIncomplete := func(key [][]byte) bool { return len(key) != len(r.Columns) }
+	hasValidDeletes := r.Deletes >= 0 && r.Deletes <= len(r.Keys)
+	return len(r.Keys) > 0 && hasValidDeletes && !slices.ContainsFunc(r.Keys, isIncomplete)
 }
 
 // After returns the requests with a higher ID than served, and the highest of all these IDs.

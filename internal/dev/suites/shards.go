@@ -147,6 +147,7 @@ var connectorShards = []suite{
 		name: "table-events", subject: "schema changes, transforms and comparisons between single connectors",
 		tests: selection{
 			systest: `
+				TestConnectorsFollowTruncations TestConnectorStopsAtCascade
 				TestTableEvents TestAddedDefaultBehindRename TestReloadThroughKill TestEmptyTableGetsTheTypesOfRows
 				TestTableEventsWaitForSuspendedRows TestStreamTopicSuspendsOneTable TestSourceTransactionsAreWhole
 				TestSinkGetsTheOldValuesThatItNeeds TestTransforms TestCanalRowsThroughSink
@@ -246,7 +247,7 @@ var pipelineShards = []suite{
 				TestIncidents TestRandomIncidents TestLostLogIsRepaired TestOversizedRowWaits TestOlderDumpAsks
 				TestRestoredTarget TestEmptiedSQLCopy TestRestoredTargetWithoutRepairs TestInterruptedChanges
 				TestCopyRecoversWhenItsTriggerIsDropped TestTablesHaveOneOwner TestSinkWithItsStateObeysTheRecord
-				TestCopyEmptiedDuringFirstComparison`,
+				TestCopyEmptiedDuringFirstComparison TestMissedEvents TestReloadKeepsASkippedRow`,
 		},
 	},
 	{

@@ -79,7 +79,7 @@ func MarkEvent(e *connectors.TableEvent, gap string) {
 // MarkOfReload returns the mark for the rows of an event's reload.
 func MarkOfReload(e *connectors.TableEvent) guard.Mark {
 	if e.Ordered {
-		return guard.Mark{By: guard.ByOrderedReload}
+		return guard.Mark{By: guard.ByOrderedReload, Wanted: e.Wanted}
 	}
-	return guard.Mark{Incident: cmp.Or(e.Gap, strings.ReplaceAll(e.Reload, " ", "_"))}
+	return guard.Mark{Incident: cmp.Or(e.Gap, strings.ReplaceAll(e.Reload, " ", "_")), Wanted: e.Wanted}
 }

@@ -111,6 +111,11 @@ func describeArrival(o status.Observation, token int64, arrival control.Arrival)
 		out.Waiting = "the replay for " + o.Replays()[0].Target
 	case pending == control.WrongCopies || slices.ContainsFunc(o.With(api.RoleSource), showsGap):
 		out.Waiting = "the repair of the copies"
+	case pending == control.MissedEvents:
+		out.Waiting = "an answer about missed changes"
+		if question := missedQuestion(o); out.Obstacle == "" && question != "" {
+			out.Obstacle, out.Final = question, true
+		}
 	case pending == control.Tables:
 		out.Waiting = definition.Enumerate(arrival.Tables)
 	case !arrival.Passed() && len(status.QueuedTables(tables)) > 0:
@@ -123,6 +128,18 @@ func describeArrival(o status.Observation, token int64, arrival control.Arrival)
 		out.Done = out.Obstacle == ""
 	}
 	return out
+}
+
+// missedQuestion describes a target of events that has missed changes, or returns "".
+func missedQuestion(o status.Observation) string {
+	for _, m := range o.With(api.RoleTarget) {
+		for _, p := range o.Concerns(m) {
+			if p.Code == connectors.CodeChangesMissed {
+				return status.DescribeProblem(o.ProblemOf(m, p))
+			}
+		}
+	}
+	return ""
 }
 
 // wrongCopy describes a copy on which Millrace does not work, and which a comparison has found to be
@@ -181,7 +198,9 @@ func obstacle(o status.Observation, tables []api.PipelineTable) (cause string, f
 			}
 			// Large transactions stall tasks.
 			lacksDetails := p.Code == connectors.CodeOldValuesMissing || p.Code == connectors.CodeContextIncomplete
-			passes := p.Kind == health.Stalled || status.IsPendingRepair(p) || lacksDetails
+			// A wait ends with the question of a target of events only when all else has arrived.
+			comesLast := status.IsPendingRepair(p) || p.Code == connectors.CodeChangesMissed
+			passes := p.Kind == health.Stalled || comesLast || lacksDetails
 			if !passes && !isOfController(p) && !isHealing(o, m, p) {
 				cause = cmp.Or(cause, status.DescribeProblem(o.ProblemOf(m, p)))
 			}

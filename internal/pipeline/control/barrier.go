@@ -65,6 +65,9 @@ type Pending int
 const (
 	// Nothing means that the barrier has passed.
 	Nothing Pending = iota
+	// MissedEvents means that all has arrived but the events that no log has, and that a user must
+	// answer.
+	MissedEvents
 	// TargetCheck means that a sink must be asked to check its target.
 	TargetCheck
 	// Token means that the token is on its way.
@@ -130,10 +133,11 @@ func (b Barrier) Check(streams []Stream, copies map[ID]Copy) Arrival {
 	}
 	for id, c := range copies {
 		pending := WrongCopies
-		if c.Cause == UserReload {
+		if c.Cause == UserReload || c.Missed.IsSending {
 			pending = Tables
 		}
-		if !require(CopiesRight, !c.IsWrong(), pending) && id.Table != "" {
+		require(CopiesRight, !c.Missed.IsOpen(), MissedEvents)
+		if !require(CopiesRight, !c.IsWrong() && !c.Missed.IsSending, pending) && id.Table != "" {
 			names[pending][id.Table] = true
 		}
 	}

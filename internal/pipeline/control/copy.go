@@ -143,6 +143,7 @@ type Copy struct {
 	SkipPending bool `json:"skip_pending,omitempty"`
 	// Recent has the checks of changed keys.
 	Recent Recent `json:"recent,omitzero"`
+	Missed Missed `json:"missed,omitzero"`
 
 	// The remaining fields have the last values of the Facts with these names.
 
@@ -152,6 +153,7 @@ type Copy struct {
 	Damage        Damage     `json:"damage,omitempty"`
 	MissedDeletes int64      `json:"missed_deletes,omitempty"`
 	Unswept       int64      `json:"unswept,omitempty"`
+	MissedReports string     `json:"missed_reports,omitempty"`
 }
 
 // Recovery is the progress of the work on a copy that may be wrong.
@@ -252,6 +254,8 @@ type Order struct {
 	Removal    connectors.Removal `json:"removal,omitempty"`
 	LostLog    bool               `json:"lost_log,omitempty"`
 	AllTargets bool               `json:"all_targets,omitempty"`
+	// SendsMissed marks the Reload that carries out the answer SendMissed.
+	SendsMissed bool `json:"sends_missed,omitempty"`
 	// AfterCheck marks the Repair of a difference that only a Check has found.
 	AfterCheck bool `json:"after_check,omitempty"`
 }

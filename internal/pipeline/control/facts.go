@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
@@ -43,6 +44,8 @@ type Policy struct {
 	// Root is the source's table whose reload deletes rows of the copy. Only a sum has another than its own.
 	Root    string
 	CutOver bool
+	// HasLog means that the source is a database, whose changes a new connector cannot read again.
+	HasLog bool
 }
 
 // TableState is the state that a sink reports for a table.
@@ -114,6 +117,9 @@ type TableFacts struct {
 	Saving bool
 	// Unswept changes when a reload has left stale rows. It may return to 0.
 	Unswept int64
+	// MissedReports has a line for each report of a sink of events that it has missed changes. A
+	// line differs from those of earlier losses.
+	MissedReports string
 	// Version identifies the functions on the table's way, or is empty if there are none.
 	Version string
 }
@@ -212,6 +218,8 @@ type Outcome struct {
 	Began   time.Time
 	Verdict Verdict
 	Found   Difference
+	// Keys names the rows of Found, or is nil. Only a comparison after a lost log has them.
+	Keys *connectors.RepairRequest
 	// Excused has the rows of an Equal copy that differ where a function may have dropped changes.
 	Excused Difference
 	// Unkept means that the job has tried in vain to keep rows by their keys.

@@ -45,6 +45,8 @@ type Transition struct {
 	Corrected int64
 	// Reloaded means that an ordered reload has ended.
 	Reloaded bool
+	// Outcome is the report that has caused the transition, or nil.
+	Outcome *Outcome
 }
 
 // Pipeline has the states of all copies of a pipeline. It is not safe for concurrent use.
@@ -163,7 +165,7 @@ func (p *Pipeline) step(changes []Transition, id ID, facts Facts, now time.Time)
 	if after.Phase == Gone {
 		delete(p.copies, id)
 	}
-	t := Transition{ID: id, Before: before, After: after}
+	t := Transition{ID: id, Before: before, After: after, Outcome: facts.Outcome}
 	if o := facts.Outcome; o != nil && o.Order == before.Order.ID {
 		t.Repaired = o.Repaired
 		if o.Verdict == Equal && before.Found.Exists() && !before.Reloaded {

@@ -27,6 +27,7 @@ func Step(c Copy, policy Policy, facts Facts, now time.Time) (Copy, Order) {
 	s.followConnectors()
 	s.followSink()
 	s.followGap()
+	s.followMissed()
 	s.withdrawOrder()
 	checker{&s}.follow()
 	s.finishOrder()
@@ -65,6 +66,11 @@ func (s *step) followConnectors() {
 	case c.Connectors == Connectors{}:
 		c.Version, c.Loads = s.facts.Version, s.facts.Loads
 	case s.policy.Kind != TableCopy:
+		// A new sink comes from a user's reload or edit, which has answered for the changes on
+		// their way.
+		if s.policy.HasLog && c.Connectors.Sink == s.facts.Connectors.Sink {
+			s.noteMissed(reasonNewSource, "")
+		}
 		s.settle()
 		c.Loads, c.Damage = Loads{}, Intact
 	default:
@@ -145,6 +151,7 @@ func (s *step) followGap() {
 	if s.policy.Kind == EventFeed && !gap.LostLog {
 		return
 	}
+	s.noteMissed(reasonLostLog, gap.ID)
 	s.restart()
 	next := Recovery{Cause: LostRecords, Found: c.Found, Question: c.Question, NeedsReload: c.NeedsReload}
 	if gap.LostLog || c.Cause == LostLog {
@@ -197,6 +204,9 @@ func (s *step) finishOrder() {
 
 func (s *step) finishReload() {
 	c := &s.c
+	if c.Order.SendsMissed {
+		c.Missed = Missed{}
+	}
 	c.Version, c.Order = c.Order.Version, Order{}
 	c.NeedsReload, c.Reloaded, c.SkipsRest, c.LacksChange = false, !c.Doubts.DuringReload, true, false
 	c.Doubts = c.Doubts.afterReload(s.policy)
@@ -330,6 +340,8 @@ func (s *step) issueOrder() {
 	case c.Order.IsOpen() || !s.isReady() || s.awaitsDiscard():
 	case s.policy.Kind == Part:
 		s.issueReplacement()
+	case c.Cause == "" && c.Missed.IsSending:
+		s.issueMissed()
 	case c.Cause == "" || c.AwaitsUser():
 		s.issueRoutine()
 	case s.policy.Kind != TableCopy:
@@ -422,7 +434,7 @@ func (s *step) isDue(since time.Time, pause time.Duration) bool {
 // showTableState derives the phase of a copy without a cause from the sink's report.
 func (s *step) showTableState() {
 	f := s.facts
-	isDropped := f.Running && f.State == Unlisted && f.Gap.ID == ""
+	isDropped := f.Running && f.State == Unlisted && f.Gap.ID == "" && !s.c.Missed.IsOpen()
 	switch {
 	case s.c.Cause != "":
 	case s.policy.Kind == EventFeed && isDropped: // no comparison would tell
@@ -446,7 +458,8 @@ func (s *step) isReady() bool {
 // mayWrite reports whether the policy or a user allows changes of the copy.
 func (s *step) mayWrite() bool {
 	c := s.c
-	return s.policy.Repairs || c.InGap() || c.Answer != "" || c.Cause == UserReload
+	isAskedFor := c.Answer != "" || c.Cause == UserReload || c.Missed.IsSending
+	return s.policy.Repairs || c.InGap() || isAskedFor
 }
 
 func (s *step) hasNewFunction() bool { return s.c.Version != s.facts.Version }

@@ -2,6 +2,7 @@ package guard
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"time"
 )
@@ -29,24 +30,30 @@ type Mark struct {
 	By Orderer
 	// Incident identifies the cause of automatic work. It has no space, and may be empty.
 	Incident string
+	// Wanted lists, separated by commas, the connectors of the targets of events for which a user
+	// has asked for the change. It passes their selection, although it comes from a reload.
+	Wanted string
+}
+
+// IsWantedBy reports whether Wanted lists a connector.
+func (m Mark) IsWantedBy(connector string) bool {
+	return m.Wanted != "" && slices.Contains(strings.Split(m.Wanted, ","), connector)
 }
 
 // String returns the value of the MarkHeader.
 func (m Mark) String() string {
-	if m.Incident == "" {
-		return string(m.By)
-	}
-	return string(m.By) + " " + m.Incident
+	return strings.TrimRight(string(m.By)+" "+m.Incident+" "+m.Wanted, " ")
 }
 
 // ParseMark reads the value of a MarkHeader. An unknown orderer counts as Millrace.
 func ParseMark(value string) Mark {
-	by, incident, _ := strings.Cut(value, " ")
+	by, rest, _ := strings.Cut(value, " ")
+	incident, wanted, _ := strings.Cut(rest, " ")
 	switch Orderer(by) {
 	case ByLog, ByOrderedReload, ByUser:
-		return Mark{By: Orderer(by), Incident: incident}
+		return Mark{By: Orderer(by), Incident: incident, Wanted: wanted}
 	default:
-		return Mark{Incident: incident}
+		return Mark{Incident: incident, Wanted: wanted}
 	}
 }
 
@@ -80,7 +87,10 @@ func KindOf(incident string) SavedKind {
 }
 
 // NamesIncident reports whether the value of a MarkHeader has an incident.
-func NamesIncident(value []byte) bool { return bytes.IndexByte(value, ' ') >= 0 }
+func NamesIncident(value []byte) bool {
+	_, rest, _ := bytes.Cut(value, []byte(" "))
+	return len(rest) > 0 && rest[0] != ' '
+}
 
 // IsUnbrokenLog reports whether a change may replace a row without saving it.
 func (m Mark) IsUnbrokenLog() bool { return m.By == ByLog && m.Incident == "" }

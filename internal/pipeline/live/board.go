@@ -22,12 +22,14 @@ type Board struct {
 	mu sync.Mutex // guards: all below
 	// memory is nil after the pipeline's deletion.
 	memory Memory
-	// copies has the states of the copies that are wrong, or that keep rows.
-	copies   map[control.ID]control.Copy
-	overdue  []control.Task
-	history  incidents.History
-	stored   []byte
-	warnings [choreCount][]api.PipelineProblem
+	// copies has the states of the copies that are wrong, that keep rows, or that have missed
+	// events.
+	copies      map[control.ID]control.Copy
+	differences differenceBook
+	overdue     []control.Task
+	history     incidents.History
+	stored      []byte
+	warnings    [choreCount][]api.PipelineProblem
 	// replicaNotes name the topics with too few replicas.
 	replicaNotes []string
 	// keptNotes are those of the tasks that the leader has replaced.
@@ -40,7 +42,7 @@ type Board struct {
 
 func newBoard(name string, memory Memory, copies map[control.ID]control.Copy) *Board {
 	b := &Board{name: name, memory: memory, copies: map[control.ID]control.Copy{}}
-	b.recent = map[control.ID]control.Recent{}
+	b.recent, b.differences = map[control.ID]control.Recent{}, loadDifferences(memory, name)
 	b.stored = memory.Restored(HistoryPrefix + name)[HistoryPrefix+name]
 	if json.Unmarshal(b.stored, &b.history) != nil {
 		b.history = incidents.History{}
@@ -65,7 +67,7 @@ func (b *Board) setCopy(id control.ID, c control.Copy) {
 		b.recent[id] = c.Recent
 	}
 	delete(b.copies, id)
-	if c.IsWrong() || c.Kept != (control.Kept{}) {
+	if c.IsWrong() || c.Kept != (control.Kept{}) || c.Missed.IsOpen() {
 		b.copies[id] = c
 	}
 }
@@ -77,6 +79,7 @@ func (b *Board) Record(p *stored.Pipeline, changes []control.Transition, now tim
 			b.setCopy(t.ID, t.After)
 			h.AddTransition(p, t, now)
 		}
+		b.differences.follow(p, changes, b.copies, b.memory)
 	})
 }
 
@@ -137,7 +140,8 @@ func (b *Board) Incidents() (list []api.Incident) {
 	return list
 }
 
-// States returns the states of the copies that are wrong, or that keep rows.
+// States returns the states of the copies that are wrong, that keep rows, or that have missed
+// events.
 func (b *Board) States() (copies map[control.ID]control.Copy) {
 	b.locked(func() { copies = maps.Clone(b.copies) })
 	return copies

@@ -2,9 +2,10 @@ package live
 
 // The keys in the Memory begin with one of these prefixes, and the pipeline's name.
 const (
-	HistoryPrefix = "incidents/"
-	CopyPrefix    = "copy/"
-	SavedPrefix   = "saved/"
+	HistoryPrefix     = "incidents/"
+	CopyPrefix        = "copy/"
+	SavedPrefix       = "saved/"
+	DifferencesPrefix = "differences/"
 )
 
 // Memory passes values from one leader to the next. No method blocks.

@@ -84,11 +84,26 @@ func (s *Monitor) Findings(sink string) (list []health.Problem) {
 	name, _, _ := strings.Cut(sink, ".")
 	b := s.live.BoardOf(name)
 	copies := b.States()
+	isRepairing := map[string]bool{} // by source
+	for id, c := range copies {
+		isRepairing[id.Source] = isRepairing[id.Source] || c.InGap()
+	}
+	var missed []status.MissedTable
 	for _, id := range slices.SortedFunc(maps.Keys(copies), control.ID.Compare) {
-		if p, exists := status.ProblemOfCopy(name, id, copies[id]); exists && copies[id].Connectors.Sink == sink {
+		c := copies[id]
+		if c.Connectors.Sink != sink {
+			continue
+		}
+		if p, exists := status.ProblemOfCopy(name, id, c); exists {
 			list = append(list, p)
 		}
+		if c.Missed.IsOpen() {
+			missed = append(missed, status.MissedTable{
+				ID: id, Missed: c.Missed, Replacement: b.ReplacementFor(id), IsRepairing: isRepairing[id.Source],
+			})
+		}
 	}
+	list = append(list, status.ProblemsOfMissed(name, missed)...)
 	var late []string
 	for _, task := range b.Overdue() {
 		if task.Connectors.Sink == sink {

@@ -20,7 +20,7 @@ import (
 // Confirm answers the questions of the copies that wait for a confirmation.
 func (s *Operator) Confirm(ctx context.Context, name string, in api.Confirmation) (*api.ConfirmedCopies, error) {
 	if err := definition.CheckChoice("action", cmp.Or(in.Action, "none"), string(control.Confirm),
-		string(control.Keep)); err != nil {
+		string(control.Keep), api.SendMissed, api.AcceptMissed); err != nil {
 		return nil, fault.New(fault.Invalid, "%v", err)
 	}
 	p, err := s.live.Get(name)
@@ -29,6 +29,9 @@ func (s *Operator) Confirm(ctx context.Context, name string, in api.Confirmation
 	}
 	if in.Target != "" && p.End(in.Target).Name == "" {
 		return nil, fault.New(fault.NotFound, "Pipeline %s has no target %q", name, in.Target)
+	}
+	if missedAnswers[in.Action] != "" {
+		return s.answerMissed(ctx, p, in)
 	}
 	out := &api.ConfirmedCopies{Action: in.Action}
 	if in.Action == string(control.Confirm) && in.Target == "" {
@@ -75,11 +78,17 @@ func chooseAsking(copies *control.Pipeline, pipeline string, in api.Confirmation
 		return nil, fault.New(fault.Conflict, "No such copy waits for a confirmation; see %s",
 			shell.Command("millrace pipeline status", pipeline))
 	}
+	return withTables(ids, in.Tables)
+}
+
+// withTables returns those of some asking copies that a user has named, or all if there are no
+// names.
+func withTables(ids []control.ID, names []string) ([]control.ID, error) {
 	var asking, chosen []string
 	for _, id := range ids {
 		asking = append(asking, id.Table)
 	}
-	for _, name := range in.Tables {
+	for _, name := range names {
 		if err := definition.CheckPattern("table", name); err != nil {
 			return nil, fault.New(fault.Invalid, "%v", err)
 		}

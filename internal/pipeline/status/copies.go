@@ -166,6 +166,9 @@ var causes = map[control.Cause]string{
 // showCopy changes the state that a sink reports for a table, if the controller knows better.
 func (o Observation) showCopy(t *api.PipelineTable) {
 	c := o.CopyStates[control.ID{Source: t.Source, Target: t.Target, Table: t.Table}]
+	if c.Missed.IsOpen() && t.State == api.TableStreaming {
+		t.Cause = cmp.Or(t.Cause, causeMissed)
+	}
 	if c.Cause == "" || t.State != api.TableStreaming {
 		return
 	}

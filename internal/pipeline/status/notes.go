@@ -161,7 +161,7 @@ func (o Observation) Notes(tables []api.PipelineTable) []string {
 			}
 		}
 		for _, p := range o.Reports[m.Name].Problems {
-			if p.Code == connectors.CodeChangesMissed || p.Code == connectors.CodeTruncationOmitted {
+			if p.Code == connectors.CodeChangesMissed && !p.ByLeader || p.Code == connectors.CodeTruncationOmitted {
 				notes = append(notes, m.Part+": "+p.Message)
 			}
 		}

@@ -73,7 +73,8 @@ func LimitToTarget(text, target string) string {
 }
 
 // Concerns returns the problems of a member, except the normal wait for a worker, those of removed
-// tables, answerWarnings, and missed changes, which nothing can fix.
+// tables, answerWarnings, and a sink's reports of missed changes, which the controller turns into
+// questions.
 func (o Observation) Concerns(m stored.Member) []health.Problem {
 	problems := slices.Concat(o.Reports[m.Name].Problems, skipped(o.Pipeline, m))
 	if len(problems) == 0 {
@@ -91,7 +92,7 @@ func (o Observation) Concerns(m stored.Member) []health.Problem {
 	}
 	return slices.DeleteFunc(problems, func(p health.Problem) bool {
 		return p.Kind == health.Unassigned && p.Severity == health.Warning || removed[p.Table] ||
-			p.Code == connectors.CodeChangesMissed || p.Code == connectors.CodeAnswersDiffer ||
+			p.Code == connectors.CodeChangesMissed && !p.ByLeader || p.Code == connectors.CodeAnswersDiffer ||
 			p.Code == connectors.CodeTruncationOmitted ||
 			o.matchesElsewhere(m, p) || o.isAnswered(m, p)
 	})

@@ -83,7 +83,7 @@ func (o Observation) Stream(source, sink stored.Member) control.Stream {
 		foreign[p.Table] = foreign[p.Table] || p.Code == connectors.CodeTableOwned
 	}
 	selected, damage, hasOneSource := definition.Selection(o.Spec), o.damageIn(sink), len(o.With(api.RoleSource)) == 1
-	saved := o.savedCounts(sink)
+	saved, missed := o.savedCounts(sink), o.missedReports(sink)
 	report, _ := o.SavedReport(sink)
 	for _, task := range tasks {
 		hasLag := false
@@ -99,6 +99,7 @@ func (o Observation) Stream(source, sink stored.Member) control.Stream {
 				Loads:         control.Loads{First: t.RowsLoaded > 0, ReloadedUnixMS: t.ReloadedUnixMS},
 				MissedDeletes: task.MissedDeletes[t.Table], Queued: queued > 0, Parked: parkedTables[t.Table],
 				Saved: saved[t.Table].Rows, Saving: saved[t.Table].Uncounted, Unswept: report.Unswept[t.Table],
+				MissedReports: missed[t.Table],
 			}
 			if proof := o.Proofs[CopyID{source.Name, sink.Name, t.Table}]; proof != nil {
 				facts.Rows = max(facts.Rows, proof.Rows)

@@ -29,7 +29,7 @@ func (s *Leader) Lead(ctx context.Context, memory live.Memory, checks Checks, lo
 		s.live.CloseRecords(name)
 		checks.Forget(name)
 		memory.Put(live.HistoryPrefix+name, nil)
-		for _, prefix := range []string{live.CopyPrefix, live.SavedPrefix} {
+		for _, prefix := range []string{live.CopyPrefix, live.SavedPrefix, live.DifferencesPrefix} {
 			for key := range memory.Restored(prefix + name + "/") {
 				memory.Put(key, nil)
 			}

@@ -36,11 +36,11 @@ func (b *rulebook) rulesOf(id control.ID) copyRules {
 	if rules, ok := b.known[id]; ok {
 		return rules
 	}
-	route := b.Route(id.Source, id.Target)
+	route, hasLog := b.Route(id.Source, id.Target), !b.End(id.Source).AsSource().Records
 	rules := copyRules{exists: b.selected(id.Table) && b.Delivers(id.Target, id.Table), policy: control.Policy{
 		Every: b.CompareEvery(), Compares: b.Verify().Every != "off", CutOver: b.CutOver,
-		Repairs: b.Repairs() && !b.End(id.Source).AsSource().Records,
-		Group:   status.GroupOf(route, id.Table), Root: b.InputOf(id.Table), IsSum: b.InputOf(id.Table) != id.Table,
+		Repairs: b.Repairs() && hasLog, HasLog: hasLog,
+		Group: status.GroupOf(route, id.Table), Root: b.InputOf(id.Table), IsSum: b.InputOf(id.Table) != id.Table,
 	}}
 	isGrouped := rules.policy.Group != ""
 	for _, step := range route {

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/pipeline/incidents"
 	"github.com/millrace/millrace/internal/pipeline/live"
 	"github.com/millrace/millrace/internal/pipeline/status"
@@ -107,7 +108,7 @@ func (w *watcher) Send(ctx context.Context, m control.Message) error {
 	}
 	if len(m.Reloads) > 0 {
 		if err := cluster.Signal(ctx, m.Connector,
-			live.SignalOf(contract.OrdersSignal, requestsOf(p, m.Reloads))); err != nil {
+			live.SignalOf(contract.OrdersSignal, requestsOf(p, m.Reloads, w.board))); err != nil {
 			return err
 		}
 	}
@@ -141,7 +142,9 @@ func (w *watcher) orphanedGaps(o status.Observation) map[string]string {
 }
 
 // requestsOf translates orders for a source. The orders of a user's reload share one request.
-func requestsOf(p *stored.Pipeline, reloads []control.Task) (requests []connectors.ReloadRequest) {
+func requestsOf(
+	p *stored.Pipeline, reloads []control.Task, board *live.Board,
+) (requests []connectors.ReloadRequest) {
 	for _, t := range slices.CompactFunc(reloads, func(a, b control.Task) bool { return a.Order.ID == b.Order.ID }) {
 		r := connectors.ReloadRequest{ID: t.Order.ID, Removal: t.Order.Removal, LostLog: t.Order.LostLog}
 		if !t.Order.AllTargets {
@@ -157,9 +160,28 @@ func requestsOf(p *stored.Pipeline, reloads []control.Task) (requests []connecto
 			}
 		}
 		r.Tables = definition.AnyOf(definition.Literal(p.InputOf(t.ID.Table)))
+		if t.Order.SendsMissed {
+			r = withReplacement(r, stored.MembersOf(p.Members, t.ID.Target), board.ReplacementFor(t.ID))
+		}
 		requests = append(requests, r)
 	}
 	return requests
+}
+
+// withReplacement makes a request send a target of events the rows for its missed changes. Any of
+// the target's connectors may be the one that selects its changes.
+func withReplacement(
+	r connectors.ReloadRequest, target []stored.Member, rows control.Replacement,
+) connectors.ReloadRequest {
+	var names []string
+	for _, m := range target {
+		names = append(names, m.Name)
+	}
+	r.Wanted, r.Rows, r.Equal = strings.Join(names, ","), rows.Rows, !rows.IsWhole
+	if r.Rows != nil {
+		r.Rows.For, r.Rows.Mark = r.For, guard.Mark{Wanted: r.Wanted}.String()
+	}
+	return r
 }
 
 func (w *watcher) Work(ctx context.Context, job *supervisor.Job, batch control.Batch) {

@@ -23,11 +23,12 @@ type Terms struct {
 	LostLog bool `json:"lost_log,omitempty"`
 	// Repair means that the reload replaces a requested comparison.
 	Repair bool `json:"repair,omitempty"`
-	// Automatic is as in connectors.TableEvent.
-	Automatic bool `json:"automatic,omitempty"`
+	// Automatic and Wanted are as in connectors.TableEvent.
+	Automatic bool   `json:"automatic,omitempty"`
+	Wanted    string `json:"wanted,omitempty"`
 }
 
-// With adds the Removal, LostLog and Planned of a request.
+// With adds the Removal, LostLog, Planned and Wanted of a request.
 func (t Terms) With(r connectors.ReloadRequest) Terms {
 	switch r.Removal {
 	case connectors.RemoveAll:
@@ -35,6 +36,9 @@ func (t Terms) With(r connectors.ReloadRequest) Terms {
 		t.Keeping = addSinks(t.Keeping, r.For)
 	default:
 		t.Limited = addSinks(t.Limited, r.For)
+	}
+	if r.Wanted != "" {
+		t.Wanted = addSinks(t.Wanted, r.Wanted)
 	}
 	t.LostLog = t.LostLog || r.LostLog
 	t.Automatic = t.Automatic || !r.Planned
@@ -69,7 +73,7 @@ func (t Terms) Apply(e *connectors.TableEvent) {
 	if e.Reload == "" {
 		return
 	}
-	e.Automatic = t.Automatic
+	e.Automatic, e.Wanted = t.Automatic, t.Wanted
 	e.Limited, e.Keeping, e.Confirmed = t.Limited, t.Keeping, t.Confirmed
 	if isWidened := t.Asked != "" && t.Asked != e.For; isWidened {
 		e.Limited, e.Exempt = everySink, withoutSinks(t.Asked, t.Limited)

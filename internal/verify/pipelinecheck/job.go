@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline/control"
@@ -231,6 +232,10 @@ func (r *jobRun) report(ctx context.Context, task control.Task, found result, o 
 	}
 	o.Narrowed = r.narrowed
 	r.describe(ctx, found, &o)
+	if task.Cause == control.LostLog && o.Found.ByKeys && found.report != nil {
+		keys, extra := found.report.RepairKeys(found.pair.Key())
+		o.Keys = &connectors.RepairRequest{Columns: found.pair.Key(), Keys: keys, Deletes: extra}
+	}
 	r.service.probeCompared(ctx, r.pipeline.Spec.Name, found.pair, task.Cause == "" && o.Verdict != control.Different)
 	r.keep(found)
 	return r.job.Report(task, o)

@@ -18,7 +18,8 @@ func (n *signalHandler[K, P, T]) takeOrders(ctx context.Context, data string) er
 		return err
 	}
 	err = n.stream.Do(ctx, func() {
-		orders, n.at.Events.ordered = orders.After(n.at.Events.ordered)
+		unserved, _ := orders.After(n.at.Events.ordered)
+		orders, n.at.Events.ordered = n.orderedRows.ready(unserved).After(n.at.Events.ordered)
 		n.serveOrders(orders)
 		n.describer.dropMissing(orders)
 	})
@@ -105,6 +106,11 @@ func (n *signalHandler[K, P, T]) ServeRequests() {
 	a := n.announcer
 	if !a.isOn {
 		return
+	}
+	for name, terms := range n.at.Events.terms {
+		if terms.Wanted != "" { // the worker marks the rows by the reload's last event, and has forgotten it
+			n.owed.oweUnseen(n.log.Named(name))
+		}
 	}
 	if n.gaps.resumeGap(); len(a.Options.Reloads) == 0 {
 		return

@@ -46,7 +46,13 @@ type rowRepairer[K Name, P Place[P], T any] struct {
 	catalog   *catalogReader[K, P, T]
 
 	// repairs wait for the goroutine that answers syncs.
-	repairs chan *connectors.RepairRequest
+	repairs chan repairJob
+}
+
+// repairJob is a queued repair. done may be nil. Otherwise it hears whether all rows were emitted.
+type repairJob struct {
+	request *connectors.RepairRequest
+	done    func(ctx context.Context, isEmitted bool)
 }
 
 // requestRepair takes a connectors.RepairSignal. Any goroutine may call it.
@@ -59,11 +65,8 @@ func (n *rowRepairer[K, P, T]) requestRepair(data string) error {
 	if err != nil {
 		return err
 	}
-	if a.Options.SkipDelete { // the copies are meant to keep deleted rows
-		r.Deletes = 0
-	}
 	select {
-	case n.repairs <- r:
+	case n.repairs <- repairJob{request: r}:
 		return nil
 	default:
 		return fmt.Errorf("%d repairs are waiting already; send the signal sync, and wait for its answer", repairsMax)
@@ -75,23 +78,30 @@ func parseRepair(data string) (*connectors.RepairRequest, error) {
 	if err := json.Unmarshal([]byte(data), r); err != nil {
 		return nil, fmt.Errorf("the signal's data must be a JSON object with table, columns and keys: %w", err)
 	}
-	if len(r.Keys) == 0 || len(r.Keys) > connectors.RepairKeysMax || r.Deletes < 0 || r.Deletes > len(r.Keys) ||
-		slices.ContainsFunc(r.Keys, func(key [][]byte) bool { return len(key) != len(r.Columns) }) {
+	if len(r.Keys) > connectors.RepairKeysMax || !cdc.IsValidRepair(r) {
 		return nil, fmt.Errorf("a repair needs 1 to %d keys with a value for each column, and no more deletes than keys",
 			connectors.RepairKeysMax)
 	}
 	return r, nil
 }
 
-// repair serves a request. It only logs a failure, because the sender compares the table again.
-func (n *rowRepairer[K, P, T]) repair(ctx context.Context, r *connectors.RepairRequest) {
+// repair serves a job. It only logs a failure, because the sender of a signal compares the table
+// again.
+func (n *rowRepairer[K, P, T]) repair(ctx context.Context, job repairJob) {
+	r := job.request
+	if n.announcer.Options.SkipDelete { // the targets are meant to keep deleted rows
+		r.Deletes = 0
+	}
+	if job.done != nil {
+		defer func() { job.done(ctx, len(r.Keys) == 0) }()
+	}
 	pool := newPool[K, P, T](1)
 	defer func() {
 		if c := <-pool; c != nil {
 			c.Close()
 		}
 	}()
-	for size, attempt := len(r.Keys), 0; len(r.Keys) > 0 && ctx.Err() == nil; {
+	for size, attempt := connectors.RepairKeysMax, 0; len(r.Keys) > 0 && ctx.Err() == nil; {
 		part := *r
 		part.Keys = r.Keys[:min(size, len(r.Keys))]
 		err := n.conns.withConn(ctx, pool, func(c *Conn[K, P, T]) error { return n.repairChunk(ctx, *c, &part) })
@@ -101,7 +111,7 @@ func (n *rowRepairer[K, P, T]) repair(ctx context.Context, r *connectors.RepairR
 			r.Keys, r.Deletes, attempt = r.Keys[len(part.Keys):], max(0, r.Deletes-len(part.Keys)), 0
 			_ = n.pace.Wait(ctx, len(part.Keys)) // the loop ends with ctx
 		case errors.Is(err, errCut) && size > 1:
-			size = max(1, size/8)
+			size = max(1, len(part.Keys)/8)
 		case passes && attempt < reconnects:
 			_ = cdc.Backoff(ctx, attempt)
 			attempt++

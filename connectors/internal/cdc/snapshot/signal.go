@@ -30,6 +30,8 @@ type signalHandler[K Name, P Place[P], T any] struct {
 	gaps      *gapTracker[K, P]
 	repairer  *rowRepairer[K, P, T]
 	syncer    *syncResponder[K, P, T]
+
+	orderedRows *orderedRows[K, P]
 }
 
 // Signal implements Snapshot.Signal.

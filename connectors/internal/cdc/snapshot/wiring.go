@@ -7,7 +7,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -105,7 +104,7 @@ func (n *Snapshot[K, P, T]) wireEvents() {
 	n.repairer = &rowRepairer[K, P, T]{
 		log: n.log, logger: n.Logger, only: n.Only, pace: n.pace, announcer: n.announcer, stream: n.stream,
 		conns: n.conns, inFlight: n.inFlight, owed: n.owed, reloads: n.reloads, catalog: n.catalog,
-		repairs: make(chan *connectors.RepairRequest, repairsMax),
+		repairs: make(chan repairJob, repairsMax),
 	}
 	n.syncer = &syncResponder[K, P, T]{
 		logger: n.Logger, only: n.Only, at: n.at, announcer: n.announcer, stream: n.stream, conns: n.conns,
@@ -116,6 +115,9 @@ func (n *Snapshot[K, P, T]) wireEvents() {
 		log: n.log, logger: n.Logger, at: n.at, announcer: n.announcer, stream: n.stream, loads: n.loads,
 		stale: n.stale, owed: n.owed, requests: n.requests, describer: n.describer, gaps: n.gaps,
 		repairer: n.repairer, syncer: n.syncer,
+		orderedRows: &orderedRows[K, P]{
+			stream: n.stream, repairs: n.repairer.repairs, outcomes: map[uint64]rowsOutcome{},
+		},
 	}
 }
 

@@ -7,7 +7,8 @@ import { ask } from './api.ts'
 import { DiscardChoice, discardQuery } from './discard-choice.tsx'
 import { Paged } from './paged.tsx'
 import { attempt, number, question, Table, type Question } from './parts.tsx'
-import { answerScopes, concerns, isCounted, isHold, repairsIn, tablesOf, type Remedy } from './problem-groups.ts'
+import { answerScopes, concerns, isCounted, isHold, repairsIn, tablesOf } from './problem-groups.ts'
+import type { MissedAnswer, Remedy } from './problem-groups.ts'
 import { Advice } from './problem-line.tsx'
 import { to } from './route.ts'
 import { texts } from './texts.ts'
@@ -31,6 +32,10 @@ export function applyRemedy(remedy: Remedy, status: Status, problems: StatusProb
     case 'confirm':
     case 'keep':
       question.value = answerQuestion(remedy, status, problems)
+      return
+    case 'send-missed':
+    case 'accept-missed':
+      question.value = missedQuestion(remedy, status, problems)
       return
     case 'accept':
       question.value = acceptQuestion(status, problems)
@@ -77,6 +82,28 @@ function answerQuestion(action: 'confirm' | 'keep', status: Status, problems: St
     danger: action === 'confirm',
     run: async () => {
       for (const scope of scopes) await ask('POST', pipelinePath(status.name, '/confirmations'), { action, ...scope })
+    },
+  }
+}
+
+/** missedQuestion shows all missed changes of the targets, because a problem of several tables does not list them. */
+function missedQuestion(action: MissedAnswer, status: Status, problems: StatusProblem[]): Question {
+  const t = texts.value.pipeline
+  const targets = [...new Set(problems.map((p) => p.part))]
+  const answered = status.problems.filter((p) => p.code === 'changes-missed' && targets.includes(p.part))
+  return {
+    title: t.answers[action].title,
+    text: t.answers[action].text,
+    detail: (
+      <>
+        <Causes problems={answered} />
+        <Advice of={answered} />
+      </>
+    ),
+    action: t.remedies[action],
+    danger: true,
+    run: async () => {
+      for (const target of targets) await ask('POST', pipelinePath(status.name, '/confirmations'), { action, target })
     },
   }
 }

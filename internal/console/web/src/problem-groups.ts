@@ -3,7 +3,19 @@
 import type { ParkedRow } from './api-pipelines.ts'
 import type { Status, StatusProblem, WaitingRepair } from './api-status.ts'
 
-export type Remedy = 'confirm' | 'keep' | 'compare' | 'repair' | 'reload' | 'remove' | 'reset' | 'resume' | 'accept'
+export type MissedAnswer = 'send-missed' | 'accept-missed'
+
+export type Remedy =
+  | 'confirm'
+  | 'keep'
+  | 'compare'
+  | 'repair'
+  | 'reload'
+  | 'remove'
+  | 'reset'
+  | 'resume'
+  | 'accept'
+  | MissedAnswer
 
 export interface ProblemGroup {
   id: string
@@ -54,6 +66,7 @@ export const holdRemedies = (code?: string): Remedy[] =>
 
 function remediesOf(p: StatusProblem, waiting: WaitingRepair[]): Remedy[] {
   if (p.code === 'repair-unconfirmed' && p.table) return ['confirm', 'keep']
+  if (p.code === 'changes-missed') return ['send-missed', 'accept-missed']
   if (isHold(p)) return holdRemedies(p.code)
   if (p.action === 'reload') return [p.table ? 'reload' : 'reset']
   if (p.action === 'reset') return ['reset']
@@ -67,7 +80,7 @@ function remediesOf(p: StatusProblem, waiting: WaitingRepair[]): Remedy[] {
 /** urgency puts failures first, then questions, and then the other problems that have a button. */
 function urgency({ problems, remedies }: ProblemGroup): number {
   if (problems[0].severity === 'error') return 0
-  if (remedies.includes('confirm')) return 1
+  if (remedies.includes('confirm') || remedies.includes('send-missed')) return 1
   return remedies.length > 0 ? 2 : 3
 }
 

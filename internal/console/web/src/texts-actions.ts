@@ -42,6 +42,8 @@ export const actionsEn = {
     reset: 'Reload all tables',
     resume: 'Start again',
     accept: 'Accept',
+    'send-missed': 'Send the rows',
+    'accept-missed': 'Continue without them',
   },
   accept: {
     title: (tables: string) => `Accept the change of ${tables}?`,
@@ -66,6 +68,14 @@ export const actionsEn = {
     keep: {
       title: 'Keep the rows that differ from the source?',
       text: 'Automatic repairs leave these rows as they are, until you reload the table. New changes still arrive.',
+    },
+    'send-missed': {
+      title: 'Send rows in place of the missed changes?',
+      text: 'The receiver gets the present rows as inserts and deletes, and may act on each. You cannot take them back.',
+    },
+    'accept-missed': {
+      title: 'Continue without the missed changes?',
+      text: 'The receiver never learns of these changes, and Millrace forgets which rows have differed.',
     },
     implied: 'This also confirms the following repairs, which wait for your decision.',
     total: (deletes: string, overwrites: string) =>
@@ -133,6 +143,8 @@ export const actionsZh: typeof actionsEn = {
     reset: '重新加载所有表',
     resume: '重新启动',
     accept: '接受',
+    'send-missed': '发送这些行',
+    'accept-missed': '不补发，继续',
   },
   accept: {
     title: (tables) => `接受 ${tables} 的变化？`,
@@ -153,6 +165,14 @@ export const actionsZh: typeof actionsEn = {
     keep: {
       title: '保留与源不一致的行？',
       text: '在您重新加载该表之前，自动修复不会改动这些行。新的变更仍会同步。',
+    },
+    'send-missed': {
+      title: '发送当前的行以代替遗漏的变更？',
+      text: '接收方会以插入和删除的形式收到当前的行，并可能逐条处理。发送后无法撤回。',
+    },
+    'accept-missed': {
+      title: '不补发遗漏的变更，直接继续？',
+      text: '接收方将不会得知这些变更，Millrace 也不再记录哪些行曾不一致。',
     },
     implied: '此操作同时会确认下列等待您决定的修复。',
     total: (deletes, overwrites) => `将删除 ${deletes} 行，覆盖 ${overwrites} 行。行数来自最近一次比较。`,

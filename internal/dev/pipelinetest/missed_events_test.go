@@ -1,0 +1,104 @@
+package pipelinetest
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/internal/dev/testkit"
+)
+
+// takeChanges returns the distinct changes that an endpoint has got since the last call.
+func takeChanges(t *testing.T, endpoint *inbox, taken *int) (changes []string) {
+	bodies := endpoint.all()
+	for _, body := range bodies[*taken:] {
+		var batch []struct{ Value json.RawMessage }
+		check(t, json.Unmarshal([]byte(body), &batch))
+		for _, message := range batch {
+			changes = append(changes, canalChange(t, message.Value))
+		}
+	}
+	*taken = len(bodies)
+	return slices.Compact(slices.Sorted(slices.Values(changes)))
+}
+
+// TestMissedEvents loses a part of the log. Two endpoints must ask, also after a kill, and each
+// gets only the rows of its own answer.
+func TestMissedEvents(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	for kind, series := range map[string]string{"postgres": "generate_series(1, 500)", "mariadb": "seq_1_to_500"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			source := sourceServer(t, kind)(t)
+			r := tableRun{startNode(t), source, newTarget(t, "postgres", source)}
+			r.write("CREATE TABLE t (id int PRIMARY KEY, v int DEFAULT 0)", "INSERT INTO t (id) SELECT * FROM "+series,
+				"CREATE TABLE uncopied (id int PRIMARY KEY)", "INSERT INTO uncopied VALUES (1), (2)",
+				"CREATE TABLE quiet (id int PRIMARY KEY)", "INSERT INTO quiet VALUES (1)")
+			cache, cacheURL := httpInbox(t)
+			mails, mailsURL := httpInbox(t)
+			r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: "%s"}], steps: [{mapping: 'row.id != 3'}], targets: [
+				{name: db, url: "%s", tables: [t, quiet]}, {name: cache, url: "%s/in"}, {name: mails, url: "%s/in"}]}`,
+				source.url(), r.tg.url, cacheURL, mailsURL))
+			r.wait("copy")
+
+			r.loseLog("UPDATE t SET v = 1 WHERE id <= 3", "DELETE FROM t WHERE id = 500", "INSERT INTO t VALUES (0, 0)")
+			requireQuestion := func(texts ...string) {
+				t.Helper()
+				out, err := r.pipeline("wait", "copy", "--timeout", waitLimit.String()).CombinedOutput()
+				if err == nil || !strings.Contains(string(out), "has missed changes") {
+					t.Fatalf("pipeline wait: %v\n%s", err, out)
+				}
+				r.awaitStatus("copy", append(texts, "copy: degraded")...)
+			}
+			requireQuestion("has found to differ (4)", "all rows of "+source.schema()+".uncopied")
+			r.write("UPDATE t SET v = 2 WHERE id = 2")
+			r.Kill()
+			r.start()
+			requireQuestion("millrace pipeline missed send copy --target cache")
+			var cacheAt, mailsAt int
+			requireTexts(t, "before an answer", takeChanges(t, cache, &cacheAt), "t UPDATE 2")
+
+			r.prints("choose one with --target", "missed", "send", "copy")
+			output(t, r.pipeline("missed", "send", "copy", "--target", "cache"))
+			requireQuestion("--target mails")
+			requireTexts(t, "the differences", takeChanges(t, cache, &cacheAt),
+				"t INSERT 0", "t INSERT 1", "t INSERT 2", "t DELETE 500", "uncopied INSERT 1", "uncopied INSERT 2")
+
+			output(t, r.pipeline("missed", "accept", "copy"))
+			r.wait("copy")
+			r.awaitStatus("copy", "copy: streaming")
+			requireTexts(t, "the other endpoint", takeChanges(t, mails, &mailsAt), "t UPDATE 2")
+			requireTexts(t, "after the answers", takeChanges(t, cache, &cacheAt))
+		})
+	}
+}
+
+// TestReloadKeepsASkippedRow skips a row of a reload at a failed step. The source still has that
+// row, so the copy must keep it.
+func TestReloadKeepsASkippedRow(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	const step = `steps: [{mapping: 'origin != "reload" || 10 / (row.id - 2) != 7'}]`
+	for name, keys := range map[string][2]string{"in the source": {step + ",", ""}, "in the sink": {"", ", " + step}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			source := postgresDatabase(t, "REPLICATION")
+			r := tableRun{startNode(t), source, newTarget(t, "postgres", source)}
+			r.write("CREATE TABLE t (id int PRIMARY KEY, v int)", "INSERT INTO t VALUES (1, 0), (2, 0), (3, 0)")
+			r.apply(fmt.Sprintf(`{pipeline: copy, verify: {every: "off"}, sources: [{url: "%s"}], %s
+				targets: [{url: "%s"%s}]}`, source.url(), keys[0], r.tg.url, keys[1]))
+			r.wait("copy")
+			r.command("table", "reload", "copy", "t")
+			r.awaitStatus("copy", "id=2")
+			r.command("suspended", "skip", "copy", "t")
+			r.write("INSERT INTO t VALUES (4, 0)") // it follows the end of the reload
+			awaitRows(t, r.tg.sql, "SELECT count(*) AS n FROM t WHERE id = 4", "1")
+			found, err := r.tg.sql.query("SELECT id FROM t")
+			check(t, err)
+			requireTexts(t, "the copy", found.texts("id"), "1", "2", "3", "4")
+		})
+	}
+}
