@@ -7,9 +7,10 @@ import (
 	"github.com/millrace/millrace/connectors"
 )
 
-func feed(s *story)              { s.policy.Kind, s.policy.Repairs, s.policy.HasLog = EventFeed, false, true }
-func closesGap(s *story)         { s.facts.Gap = Gap{} }
-func newSource(s *story)         { s.facts.Connectors.Source += "2" }
+func feed(s *story)       { s.policy.Kind, s.policy.Repairs, s.policy.HasLog = EventFeed, false, true }
+func closesGap(s *story)  { s.facts.Gap = Gap{} }
+func nextSource(s *story) { s.facts.Connectors.Source += "2" }
+
 func sinkMisses(text string) act { return func(s *story) { s.facts.MissedReports = text } }
 
 func TestFeedAsksAboutMissedEvents(t *testing.T) {
@@ -35,8 +36,8 @@ func TestFeedAsksAboutMissedEvents(t *testing.T) {
 		"a further report":       {[]act{sinkMisses("a"), user(AcceptMissed), sinkMisses("a\nb")}, asks},
 		"report of the lost log": {[]act{lostLog, user(AcceptMissed), both(sinkMisses("a"), served), closesGap}, none},
 		"dropped table":          {afterLoss(table(Unlisted)), asks},
-		"new source":             {[]act{newSource}, asks},
-		"new sink":               {[]act{both(newSource, replaced)}, none},
+		"new source":             {[]act{nextSource}, asks},
+		"new sink":               {[]act{both(nextSource, replaced)}, none},
 	} {
 		s := newStory()
 		s.play(feed)
