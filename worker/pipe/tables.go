@@ -27,8 +27,8 @@ func TakesDrafts(f Function) bool {
 }
 
 // ApplyToRows runs messages through a function, which sees only rows in their tables' own topics. The outcome of a
-// table event or a commit mark is always one such message, unless a target of events makes a message of a truncation.
-// The outcomes of a stream's messages stay in the stream.
+// table event or a commit mark is always one such message, unless a target of events makes a
+// message of a truncation. The outcomes of a stream's messages stay in the stream.
 func ApplyToRows(ctx context.Context, f Function, in []kafka.Fetched) ([]Outcome, error) {
 	if !TakesDrafts(f) && slices.ContainsFunc(in, func(m kafka.Fetched) bool { return m.Draft != nil }) {
 		in = slices.Clone(in) // the task may be reading the messages too
@@ -116,8 +116,8 @@ func eventOutcome(m *kafka.Fetched, e *tableevent.Event, sample *Outcome) (Outco
 		return Outcome{Action: Keep}, nil
 	}
 	if sample.IsTruncation() {
-		headers := e.TruncationHeaders(tableevent.Unwrap(*m).Topic)
-		return Outcome{Action: Replace, Records: []kafka.Message{{Value: sample.Records[0].Value, Headers: headers}}}, nil
+		made := kafka.Message{Value: sample.Records[0].Value, Headers: e.TruncationHeaders(tableevent.Unwrap(*m).Topic)}
+		return Outcome{Action: Replace, Records: []kafka.Message{made}}, nil
 	}
 	out := kafka.Message{Key: m.Key}
 	at := slices.IndexFunc(sample.Records, func(x kafka.Message) bool { return x.Value != nil && x.Topic == "" })
@@ -138,7 +138,7 @@ func eventOutcome(m *kafka.Fetched, e *tableevent.Event, sample *Outcome) (Outco
 	return Outcome{Action: Replace, Records: []kafka.Message{out}}, err
 }
 
-// IsTruncation reports whether the outcome is the message that tells a target of events of a truncation.
+// IsTruncation reports whether the outcome is the message of a truncation.
 func (o *Outcome) IsTruncation() bool {
 	return len(o.Records) == 1 && tableevent.IsTruncation(o.Records[0].Headers)
 }
