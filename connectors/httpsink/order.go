@@ -7,7 +7,6 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/convert"
-	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/kafka"
 )
@@ -37,7 +36,7 @@ func (k keyReader) read(r *record.Record, key, value []byte) (order dispatch.Ord
 		m.Key, order.Keys = key, []dispatch.Key{dispatch.Key(maphash.Bytes(keySeed, key))}
 	}
 	order.Table = dispatch.Key(maphash.String(keySeed, r.Topic))
-	if slices.ContainsFunc(r.Headers, func(h record.Header) bool { return h.Key == tableevent.TruncationHeader }) {
+	if slices.ContainsFunc(r.Headers, func(h record.Header) bool { return h.Key == "millrace.truncation" }) {
 		order.FencesTable = true
 		return order
 	}
