@@ -268,6 +268,7 @@ func (s *sim) wait() (passed bool) {
 				continue
 			}
 			s.require(c.lostAt == 0 || c.lostAt > s.waiting.commit, "a barrier passes a copy that has lost changes")
+			s.require(c.missedAt == 0 || c.missedAt > s.waiting.commit, "a barrier passes a feed that has missed events")
 			s.require(l.found[id].Verdict != Different, "a barrier passes a copy that differs")
 			s.require(l.sinks[t.sink()].Tables[table].Damage == Intact, "a barrier passes a damaged copy")
 		}

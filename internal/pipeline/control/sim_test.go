@@ -168,6 +168,9 @@ func (s *sim) act() {
 		s.hasKept = s.hasKept || request == Keep
 		s.request(request, id)
 	}
+	if s.chance(0.05) {
+		s.answerFeeds()
+	}
 	if s.chance(0.08) {
 		event := pick(s, simEvents...)
 		if s.chance(event.share) {
@@ -179,6 +182,18 @@ func (s *sim) act() {
 
 func (s *sim) asking() []ID {
 	return s.leader.Select(func(_ ID, c Copy) bool { return c.Phase == NeedsConfirmation })
+}
+
+// answerFeeds answers the questions about missed events, and reports whether there were any.
+func (s *sim) answerFeeds() bool {
+	asking := s.leader.Select(func(_ ID, c Copy) bool { return c.Missed.IsOpen() && !c.Missed.IsSending })
+	for _, id := range asking {
+		request := pick(s, SendMissed, AcceptMissed)
+		fmt.Fprintln(s.trace, "user:", request, id)
+		s.target(id.Target).copies[id.Table].missedAt = 0
+		s.request(request, id)
+	}
+	return len(asking) > 0
 }
 
 // spoil deletes or changes a few rows, half of them, or all.
@@ -197,6 +212,9 @@ func (s *sim) openGap(lostLog bool, targets ...*simTarget) {
 		src.gapTargets = append(src.gapTargets, t.name)
 		for _, c := range t.copies {
 			c.lostAt = cmp.Or(c.lostAt, src.commits)
+			if lostLog && t.kind == EventFeed {
+				c.missedAt = cmp.Or(c.missedAt, src.commits)
+			}
 		}
 	}
 }
@@ -283,6 +301,9 @@ func (s *sim) checkConvergence() {
 			s.request(Confirm, waiting...)
 			calm()
 		}
+	}
+	if s.answerFeeds() {
+		calm()
 	}
 	s.checkCopies()
 	s.require(passed || s.hasKept, "the barrier does not pass after all confirmations")

@@ -68,6 +68,8 @@ type simCopy struct {
 	foreign bool
 	// lostAt is the first commit that the copy has lost through a gap, or 0.
 	lostAt int
+	// missedAt is the first commit that a feed has missed since a user's last answer, or 0.
+	missedAt int
 	// tampered means that the copy is wrong in a way that only a comparison can find.
 	tampered bool
 }
