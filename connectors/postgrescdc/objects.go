@@ -67,7 +67,7 @@ func (*source) AbandonedObjects(
 			Message: fmt.Sprintf("Replication slot %s in database %s at %s:%s seems abandoned: nothing reads "+
 				"it, and it holds %s of the server's log.", slot, database, config[cdc.KeyHost],
 				cmp.Or(config[keyPort], "5432"), humanize.Bytes(retained)),
-			Fix: "Unless a stopped pipeline or connector still needs it, run in that database: " +
+			Fix: "Unless a stopped source still needs it, run in that database: " +
 				(&settings{slot: slot, publication: slot}).dropStatements(),
 		})
 	}

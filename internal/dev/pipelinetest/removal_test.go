@@ -63,4 +63,11 @@ func TestRemovalFreesTheSource(t *testing.T) {
 	requireTexts(t, "the slots after pruning", source.texts(t, slots), abandoned)
 	output(t, n.pipeline("delete", name("c"), "--clean"))
 	requireNothing()
+
+	target := postgresDatabase(t, "")
+	n.apply(fmt.Sprintf("{pipeline: %s, sources: [{url: %q}], targets: [{url: %q}]}", name("e"), source.url(),
+		target.url()))
+	n.wait(name("e"))
+	output(t, n.pipeline("cutover", name("e")))
+	awaitRows(t, source, "SELECT count(*) FROM pg_replication_slots WHERE database = current_database()", "0")
 }

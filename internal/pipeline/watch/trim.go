@@ -18,7 +18,7 @@ import (
 
 const (
 	defaultRetention = time.Hour
-	// kafkaRetention is Kafka's own default, for brokers that do not tell theirs.
+	// kafkaRetention is Kafka's own default, for brokers that have none or do not tell it.
 	kafkaRetention = 7 * 24 * time.Hour
 	// marksNote keeps the marks for the next leader. Otherwise each election would begin a long
 	// retention anew.
@@ -135,12 +135,20 @@ func retentionOf(
 	if own > 0 && len(c.Readers(topic)) == 0 {
 		return own
 	}
-	kafkas := kafka.ParseRetention(string(notes[formerRetentionNote+topic]))
-	if kafkas == 0 {
-		kafkas = cmp.Or(admin.DefaultRetention(ctx, topic), kafkaRetention)
+	var kafkas time.Duration
+	for _, source := range p.With(api.RoleSource) {
+		chosen := kafka.ParseRetention(source.Config[keyAcceptedRetention])
+		if chosen < 0 {
+			return chosen
+		}
+		kafkas = max(kafkas, chosen)
 	}
-	if kafkas < 0 {
-		return kafkas
+	kafkas = max(kafkas, kafka.ParseRetention(string(notes[formerRetentionNote+topic])))
+	if kafkas == 0 {
+		kafkas = admin.DefaultRetention(ctx, topic)
+	}
+	if kafkas <= 0 { // such brokers may limit the bytes instead, which no longer applies to this topic
+		kafkas = kafkaRetention
 	}
 	return max(own, kafkas, choreEvery*backlog.MarksPerRetention)
 }
