@@ -33,8 +33,7 @@ func TestRemovalFreesTheSource(t *testing.T) {
 
 	create(name("a"), "")
 	n.apply(file(name("a"), "slot.name: "+name("named")))
-	n.wait(name("a"))
-	requireTexts(t, "the slots after the edit", source.texts(t, slots), name("named"))
+	awaitRows(t, source, slots, name("named"))
 	output(t, n.pipeline("delete", name("a")))
 	requireNothing()
 
