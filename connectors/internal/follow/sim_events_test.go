@@ -16,12 +16,14 @@ var (
 	simIncidents = []func(*simulation){
 		(*simulation).restoreSource, (*simulation).restoreSource, (*simulation).restoreSource,
 		(*simulation).emptySource, (*simulation).emptyCopy, (*simulation).editCopy, (*simulation).skipChange,
+		(*simulation).loseLog, (*simulation).outage, (*simulation).outage,
 	}
 	simFollowUps = []func(*simulation){
 		(*simulation).addOrders, (*simulation).addOrders, (*simulation).migrate, (*simulation).replaceSink,
 		(*simulation).restartSink, (*simulation).restartLeader, (*simulation).restartLeader,
 		(*simulation).answer, (*simulation).answer, (*simulation).undo, (*simulation).undo,
-		(*simulation).renameCopy, (*simulation).reloadTable,
+		(*simulation).renameCopy, (*simulation).reloadTable, (*simulation).answerMissed,
+		(*simulation).loseOldValues,
 	}
 )
 
@@ -36,10 +38,13 @@ func pick[T any](s *simulation, list []T) T { return list[s.IntN(len(list))] }
 // newValue returns a number that no row and hardly any sum has had.
 func (s *simulation) newValue() int64 { return 1000*s.Int64N(1_000_000) + s.source.changes }
 
+// newCustomer prefers the customer whose orders the filter drops.
+func (s *simulation) newCustomer() int64 { return max(1, s.Int64N(simCustomerCount+3)-2) }
+
 // addOrder uses the next free key, as a restored sequence would.
 func (s *simulation) addOrder() {
 	key := slices.Max(append(s.source.keys(simOrders), 0)) + 1
-	s.source.write(simOrders, key, simRow{key, s.newValue(), 1 + s.Int64N(simCustomerCount)})
+	s.source.write(simOrders, key, simRow{key, s.newValue(), s.newCustomer()})
 }
 
 // writeOnce is a change by the application.
@@ -55,13 +60,22 @@ func (s *simulation) writeOnce() {
 		key := 1 + s.Int64N(simCustomerCount)
 		src.write(simCustomers, key, simRow{key, value})
 	default:
-		row := src.tables[simOrders][pick(s, keys)]
-		row[1] = value
-		if src.hasNote {
-			row[3] = value
-		}
-		src.write(simOrders, row[0], row)
+		s.updateOrder(pick(s, keys))
 	}
+}
+
+// updateOrder changes either the customer of an order, or its other columns.
+func (s *simulation) updateOrder(key int64) {
+	row := s.source.tables[simOrders][key]
+	switch value := s.newValue(); {
+	case s.IntN(2) == 0:
+		row[2] = s.newCustomer()
+	case s.source.hasNote:
+		row[1], row[3] = value, value
+	default:
+		row[1] = value
+	}
+	s.source.write(simOrders, key, row)
 }
 
 func (s *simulation) addOrders() {
@@ -78,18 +92,34 @@ func (s *simulation) migrate() {
 		if !s.source.hasNote {
 			s.note("migration")
 			s.source.hasNote, s.source.changes = true, s.source.changes+1
+			s.source.chunk = nil // it has the former columns, so the source reads it again
 			s.source.announce(simOrders, connectors.TableDescribed)
 		}
 	})
 }
 
-func (s *simulation) restoreTo(backup simDatabase) {
+func (s *simulation) restoreTo(backup simDatabase, committed ...simRow) {
 	s.note("restore to %d of %d orders", len(backup.tables[simOrders]), len(s.source.tables[simOrders]))
 	s.backups = append(s.backups, s.source.clone()) // a later restore may bring the rows back
-	s.source.restore(backup)
+	s.source.restore(backup, committed)
 }
 
 func (s *simulation) restoreSource() { s.locked(func() { s.restoreTo(pick(s, s.backups)) }) }
+
+// loseLog stands for a lost slot, while the application changes a few orders.
+func (s *simulation) loseLog() {
+	s.locked(func() {
+		later := s.source.clone()
+		for range 1 + s.IntN(5) {
+			key := 1 + s.Int64N(int64(len(later.tables[simOrders]))+3)
+			later.tables[simOrders][key] = simRow{key, s.newValue(), s.newCustomer()}
+			if s.IntN(3) == 0 {
+				delete(later.tables[simOrders], key)
+			}
+		}
+		s.restoreTo(later)
+	})
+}
 
 func (s *simulation) emptySource() {
 	s.locked(func() {
@@ -105,15 +135,21 @@ func idOf(t *simTarget, table string) control.ID {
 	return control.ID{Source: "db", Target: t.name, Table: "shop." + table}
 }
 
-// emptyCopy is a truncation in a target, which the leader's probe notices.
+// emptyCopy is a truncation in a target, which the leader's probe notices once.
 func (s *simulation) emptyCopy() {
 	t := pick(s, s.targets)
 	s.locked(func() {
 		s.note("%s loses its orders", t.name)
 		t.uncommitted, s.source.changes = nil, s.source.changes+1
+		if s.feed != nil && t.step.kind == noStep {
+			s.feed.receiver.noteEmptied(t.rowsOf(simOrders, "id"))
+		}
 		t.oracle.excuse(func() { t.db.Tables[t.db.nameOf(simOrders)].Rows = nil })
 	})
 	s.supervisor.Tell(idOf(t, simOrders), control.Input{Doubted: time.Now(), RowsGone: true})
+	if s.IntN(2) == 0 { // only the stored doubt then tells of the loss
+		s.restartLeader()
+	}
 }
 
 // editCopy adds a row to a copy that comparisons can read.
@@ -161,7 +197,7 @@ func (s *simulation) replaceSink() {
 			return
 		}
 		s.note("%s gets a new connector", t.name)
-		s.drain(t)
+		s.endRoute(t)
 		earlier := t.savedTables()
 		t.connect()
 		s.source.openGapFor(t.sinkConnector.name)
@@ -236,6 +272,9 @@ func (s *simulation) reload(table string) {
 		if table == simOrders && t.step.kind == sumStep {
 			ids = append(ids, idOf(t, simTotals))
 		}
+	}
+	if s.feed != nil && table == simOrders {
+		ids = append(ids, feedID)
 	}
 	s.request(control.ReloadTable, ids...)
 }

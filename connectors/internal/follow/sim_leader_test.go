@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -25,6 +26,8 @@ type simLeader struct {
 	*simulation
 	stored map[control.ID]control.Copy
 	token  int64
+	// missed is the feed's question.
+	missed control.Missed
 }
 
 func (l *simLeader) start() *supervisor.Supervisor {
@@ -75,6 +78,12 @@ func (l *simLeader) Record(changes []control.Transition) {
 			l.seen[string(c.Phase)+" "+string(c.Question)] = true
 			l.note("%s %s: %s %s %s %+v", t.ID.Target, t.ID.Table, c.Phase, c.Cause, c.Question, c.Found.Counts)
 		}
+		if t.ID == feedID {
+			l.missed = t.After.Missed
+		}
+	}
+	if l.feed != nil {
+		l.feed.record(changes, l.missed)
 	}
 }
 
@@ -90,17 +99,20 @@ func (l *simLeader) Observe() (view control.View, revision string, exists bool) 
 	for _, t := range l.targets {
 		stream := control.Stream{
 			Source: "db", Target: t.name, Connectors: control.Connectors{Source: "db", Sink: t.sinkConnector.name},
-			Running: true, Marker: t.marker, Tables: t.report(),
-		}
-		if gap := l.source.gap; !t.isForOthers(gap.For) {
-			stream.Gap = control.Gap{ID: gap.ID, LostLog: gap.LostLog}
+			Running: !t.isDown, Marker: t.marker, Tables: t.report(), Gap: l.source.gapFor(t.sinkConnector.name),
 		}
 		view.Streams, revision = append(view.Streams, stream), revision+t.sinkConnector.name
+	}
+	if l.feed != nil {
+		view.Streams = append(view.Streams, l.feed.stream())
 	}
 	return view, revision, true
 }
 
 func (l *simLeader) describe(id control.ID) (policy control.Policy, version string, ok bool) {
+	if id == feedID {
+		return control.Policy{Kind: control.EventFeed, Every: simEvery, Root: id.Table, HasLog: true}, "", true
+	}
 	t, table := l.targetOf(id)
 	policy = control.Policy{Every: simEvery, Compares: true, Repairs: true, Saves: true, Root: id.Table}
 	if t.step.kind.isConnected(table) {
@@ -121,15 +133,18 @@ func (l *simLeader) Send(_ context.Context, m control.Message) error {
 			continue
 		}
 		s.served = task.Order.ID
-		t, table := l.targetOf(task.ID)
+		table := strings.TrimPrefix(task.ID.Table, "shop.")
 		r := connectors.ReloadRequest{Removal: task.Order.Removal, LostLog: task.Order.LostLog}
 		if !task.Order.AllTargets {
 			r.For = task.Connectors.Sink
 		}
-		if r.For != "" && t.step.kind == joinStep && table == simOrders {
+		if task.Order.SendsMissed {
+			r = l.feed.withReplacement(r, task.Missed)
+		}
+		if r.For != "" && l.isJoined(task.ID) {
 			s.askReload(simCustomers, connectors.ReloadRequest{For: r.For, Removal: connectors.RemoveFew, LostLog: r.LostLog})
 		}
-		l.note("the source reloads %s: %+v", table, r)
+		l.note("the source reloads %s: %+v, keys %v", table, r, requestedKeys(r.Rows))
 		s.askReload(strings.Replace(table, simTotals, simOrders, 1), r)
 	}
 	if m.CloseGap != "" && m.CloseGap == s.gap.ID {
@@ -140,10 +155,36 @@ func (l *simLeader) Send(_ context.Context, m control.Message) error {
 	return nil
 }
 
-// simComparison is the result of a comparison, with the keys that differ. own has those that the copy has.
+func (l *simLeader) isJoined(id control.ID) bool {
+	if id == feedID {
+		return false
+	}
+	t, table := l.targetOf(id)
+	return t.step.kind == joinStep && table == simOrders
+}
+
+// simComparison is the result of a comparison, with the keys that differ. own has those that the
+// copy has, and others all but the extra ones.
 type simComparison struct {
 	control.Outcome
-	keys, own []int64
+	extra, others, own []int64
+}
+
+func (c simComparison) request() *connectors.RepairRequest {
+	r := &connectors.RepairRequest{Columns: simColumns[:1], Deletes: len(c.extra)}
+	for _, key := range slices.Concat(c.extra, c.others) {
+		r.Keys = append(r.Keys, [][]byte{strconv.AppendInt(nil, key, 10)})
+	}
+	return r
+}
+
+// requestedKeys returns the keys of a request, which may be nil.
+func requestedKeys(r *connectors.RepairRequest) (keys []int64) {
+	for i := 0; r != nil && i < len(r.Keys); i++ {
+		key, _ := strconv.ParseInt(string(r.Keys[i][0]), 10, 64)
+		keys = append(keys, key)
+	}
+	return keys
 }
 
 func (l *simLeader) Work(ctx context.Context, job *supervisor.Job, batch control.Batch) {
@@ -163,6 +204,9 @@ func (l *simLeader) Work(ctx context.Context, job *supervisor.Job, batch control
 			} else {
 				found.Repaired = before.Found.Counts
 			}
+			if task.Cause == control.LostLog && found.Found.ByKeys {
+				found.Keys = found.request()
+			}
 			task, follows = job.Report(task, found.Outcome)
 			follows, before = follows && job.Clear(ctx, task), found
 			if follows {
@@ -177,7 +221,9 @@ func (l *simLeader) repair(task control.Task, found simComparison) {
 	defer l.mu.Unlock()
 	t, table := l.targetOf(task.ID)
 	if !task.KeepsKeys || len(found.own) == 0 {
-		l.source.repair(table, task.Connectors.Sink, found.keys, task.RepairMark())
+		rows := found.request()
+		rows.For, rows.Mark = task.Connectors.Sink, task.RepairMark().String()
+		l.source.reloads = append(l.source.reloads, &simReload{table: table, rows: rows})
 		return
 	}
 	key := *l.source.shapeOf(table)
@@ -208,7 +254,7 @@ func (l *simLeader) compareWhenQuiet(ctx context.Context, task control.Task) (fo
 func (t *simTarget) compare(table string, kept control.Kept) (c simComparison) {
 	c.Began, c.Separate = time.Now(), true
 	isMasked := table == simOrders && t.step.kind == maskStep
-	if table == simOrders && t.step.kind == opaqueStep {
+	if table == simOrders && (t.step.kind == opaqueStep || t.step.kind == changedStep) {
 		c.Verdict = control.Unknown
 		return c
 	}
@@ -219,22 +265,19 @@ func (t *simTarget) compare(table string, kept control.Kept) (c simComparison) {
 		isExtra := want[key] == nil
 		switch {
 		case has[key] == nil:
-			found.Missing++
+			found.Missing, c.others = found.Missing+1, append(c.others, key)
 		case keptKeys[key] != nil:
 			c.Kept.Keys = true
-			continue
 		case isExtra && kept.Extra, !isExtra && kept.Changed:
 			c.Kept = c.Kept.Union(control.Kept{Extra: isExtra, Changed: !isExtra})
-			continue
 		case isExtra:
-			found.Extra, c.own = found.Extra+1, append(c.own, key)
+			found.Extra, c.own, c.extra = found.Extra+1, append(c.own, key), append(c.extra, key)
 		default:
-			found.Changed, c.own = found.Changed+1, append(c.own, key)
+			found.Changed, c.own, c.others = found.Changed+1, append(c.own, key), append(c.others, key)
 		}
-		c.keys = append(c.keys, key)
 	}
 	c.Verdict, c.Complete = control.Equal, !isMasked
-	if len(c.keys) > 0 {
+	if found.Total() > 0 {
 		found.ByKeys, found.Named = table != simTotals, len(c.own) > 0
 		c.Verdict, c.Found, c.Complete = control.Different, found, false
 	}

@@ -21,6 +21,8 @@ type rowID struct {
 type oracle struct {
 	target *simTarget
 	owed   []owedRow
+	// restored is the latest restore that has reached the target, or nil.
+	restored *simRestore
 	// accepted has the rows that may differ, because a user has kept them or put them back. With
 	// acceptsAll, the user has kept the rows of a sum or of a copy that cannot be compared.
 	accepted   map[rowID]bool
@@ -45,8 +47,19 @@ func (o owedRow) isIn(rows map[int64]memoryRow) bool {
 }
 
 // noteRestore adds the rows of the copies that a restored database lacks, and removes those that it has.
-func (o *oracle) noteRestore(d simDatabase) {
-	t := o.target
+// The committed orders count too, even if they have never reached the copy.
+func (o *oracle) noteRestore(restored *simRestore) {
+	o.checkOwed()
+	o.restored = restored
+	t, d := o.target, restored.simDatabase
+	for _, order := range restored.committed {
+		if t.step.kind.show(order)[0] != 0 {
+			row := memoryRow{}
+			row.set("id", order[0])
+			row.set("val", order[1])
+			o.owed = append(o.owed, owedRow{simOrders, row})
+		}
+	}
 	for _, table := range t.step.kind.tables() {
 		for _, row := range t.rowsOf(table, keyColumnOf(table)) {
 			o.owed = append(o.owed, owedRow{table, row})
@@ -74,9 +87,23 @@ func (o *oracle) checkOwed() {
 	if len(o.owed) == 0 {
 		return
 	}
-	if at := slices.IndexFunc(o.owed, o.lost()); at >= 0 {
-		o.target.sim.fail("a row is lost", "%v: %v", o.target, o.owed[at])
-	}
+	s, isLost := o.target.sim, o.lost()
+	o.owed = slices.DeleteFunc(o.owed, func(r owedRow) bool {
+		if !isLost(r) {
+			return false
+		}
+		if s.violation == "" && !o.hasReturned(r) {
+			s.fail("a row is lost", "%v: %v", o.target, r)
+		}
+		return true
+	})
+}
+
+// hasReturned reports whether the application has written a row again, as by moving an order back
+// to its customer. The log may then replace it.
+func (o *oracle) hasReturned(r owedRow) bool {
+	hasRow := func(d simDatabase) bool { return r.isIn(o.target.step.kind.expect(d, r.table)) }
+	return o.restored != nil && slices.ContainsFunc(o.restored.later, hasRow)
 }
 
 // excuse runs a step that may remove owed rows.

@@ -63,6 +63,7 @@ type sinkConnector struct {
 }
 
 type simTarget struct {
+	simReader
 	sim  *simulation
 	name string
 	step simStep
@@ -70,7 +71,6 @@ type simTarget struct {
 	// hasSides makes the target transactional, like an SQL database.
 	hasSides, dropsColumns bool
 	decoder                *convert.Decoder
-	queue                  []simMessage
 	oracle                 oracle
 	undos                  undoOracle
 
@@ -127,7 +127,7 @@ func (t *simTarget) consume() {
 	t.queue = t.queue[1:]
 	switch {
 	case m.restored != nil:
-		t.oracle.noteRestore(*m.restored)
+		t.oracle.noteRestore(m.restored)
 	case m.marker.Passed != 0:
 		t.countSaved()
 		t.marker = m.marker
@@ -143,9 +143,11 @@ func (t *simTarget) consume() {
 	}
 }
 
-func (t *simTarget) isForOthers(sinks string) bool {
-	return sinks != "" && !slices.Contains(strings.Split(sinks, ","), t.sinkConnector.name)
+func isForOthers(sinks, sink string) bool {
+	return sinks != "" && !slices.Contains(strings.Split(sinks, ","), sink)
 }
+
+func (t *simTarget) isForOthers(sinks string) bool { return isForOthers(sinks, t.sinkConnector.name) }
 
 func (t *simTarget) deliver(result kafka.Message, isUnbroken bool) {
 	t.offset++
@@ -164,11 +166,12 @@ func (t *simTarget) deliver(result kafka.Message, isUnbroken bool) {
 	case isUnbroken && t.skipsNext && label.Table == "shop."+simOrders:
 		t.skipsNext = false
 	default:
-		if isLogged {
-			table.changes++
-		}
 		t.call(func() error { return t.task.Put(t.sim.t.Context(), []record.Record{t.decode(m)}) })
-		if c, isChange := t.decode(m).Value.(*record.ChangeEvent); isLogged && isChange {
+		if !isLogged {
+			return
+		}
+		table.changes++
+		if c, isChange := t.decode(m).Value.(*record.ChangeEvent); isChange {
 			row := rowOf(&record.ChangeEvent{Table: c.Table, After: keyRow(c)})
 			t.noteLogged(rowID{c.Table.Name, row.number("id")})
 		}

@@ -9,22 +9,19 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc/window"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/backlog"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/guard"
-	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // This file has the simulation's database and its source connector, which writes real messages.
 
-const (
-	simOrders, simCustomers, simTotals = "orders", "customers", "totals"
-	// chunkRows is the number of rows that a reload writes between two changes of the log.
-	chunkRows = 16
-)
+const simOrders, simCustomers, simTotals = "orders", "customers", "totals"
 
 // simRow has the values of the columns id, val, cust and note, as far as its table has them.
 type simRow [4]int64
@@ -60,20 +57,22 @@ func (d simDatabase) columns(table string) []string {
 // simMessage is a message of the stream, a marker, or the place of a restore.
 type simMessage struct {
 	kafka.Message
-	marker control.Marker
-	// restored is the database after a restore.
-	restored *simDatabase
+	offset   int64
+	table    string
+	event    *connectors.TableEvent
+	marker   control.Marker
+	restored *simRestore
 	// isUnbroken marks a change of the log outside a gap.
 	isUnbroken bool
 }
 
-type simReload struct {
-	table, sinks string
-	terms        contract.Terms
-	// id is empty before the first event. next is the lowest key that the reload has not read.
-	id      string
-	next    int64
-	isFirst bool
+// simRestore has the database after a restore.
+type simRestore struct {
+	simDatabase
+	// committed has orders that the log has had before the restore.
+	committed []simRow
+	// later has the database after each write, until the next restore.
+	later []simDatabase
 }
 
 type simSource struct {
@@ -83,6 +82,12 @@ type simSource struct {
 	shapes  map[string]*record.Table
 	gap     connectors.Gap
 	reloads []*simReload
+	chunk   *simChunk
+	topic   backlog.Range
+	// restored is the latest restore, or nil.
+	restored *simRestore
+	// logsOnlyKeys means that updates and deletes lack their old values.
+	logsOnlyKeys bool
 	// served is the highest order, and token the one that waits for the reloads.
 	served uint64
 	token  int64
@@ -118,16 +123,37 @@ func (s *simSource) valuesOf(table string, row simRow) (values record.Row) {
 	return values
 }
 
-func (s *simSource) encode(table string, before, after simRow) (m kafka.Message) {
+// keyOnly returns a row whose other values are unknown.
+func (s *simSource) keyOnly(table string, key int64) record.Row {
+	row := make(record.Row, len(s.columns(table)))
+	row[0] = record.Int(key)
+	return row
+}
+
+// changeOf returns a change as the log has it.
+func (s *simSource) changeOf(table string, before, after simRow) *record.ChangeEvent {
 	c := &record.ChangeEvent{
 		Table: s.shapeOf(table), Op: record.OpUpdate, Before: s.valuesOf(table, before), After: s.valuesOf(table, after),
-		Source: record.Source{TimeMS: time.Now().UnixMilli()},
 	}
-	key := &record.KeyRow{Table: c.Table, Row: c.After}
-	if c.Before == nil {
+	switch {
+	case c.Before == nil:
 		c.Op = record.OpCreate
-	} else if c.After == nil {
-		c.Op, key.Row = record.OpDelete, c.Before
+	case c.After == nil && s.logsOnlyKeys:
+		c.Op, c.Before = record.OpDelete, s.keyOnly(table, before[0])
+	case c.After == nil:
+		c.Op = record.OpDelete
+	case s.logsOnlyKeys:
+		c.Before = nil
+	}
+	return c
+}
+
+func (s *simSource) encode(c *record.ChangeEvent, headers ...kafka.Header) (m kafka.Message) {
+	c.Source.TimeMS = time.Now().UnixMilli()
+	table, key := c.Table.Name, &record.KeyRow{Table: c.Table, Row: keyRow(c)}
+	m.Headers = slices.Clip(headers)
+	if c.Op != record.OpCreate && (c.Before == nil || !window.IsWhole(c.Before)) {
+		m.Headers = append(m.Headers, textHeader(tableevent.ChangedHeader, "*"))
 	}
 	var errKey, errValue error
 	m.Key, _, errKey = s.encoder.Key(nil, topicOf(table), key)
@@ -139,12 +165,13 @@ func (s *simSource) encode(table string, before, after simRow) (m kafka.Message)
 func textHeader(key, value string) kafka.Header { return kafka.Header{Key: key, Value: []byte(value)} }
 
 func (s *simSource) publish(table string, m simMessage) {
-	m.TimestampMS = time.Now().UnixMilli()
+	m.TimestampMS, m.offset, m.table = time.Now().UnixMilli(), s.topic.End, table
+	s.topic.End++
 	if table != "" {
 		m.Headers = append(m.Headers, tableevent.Label{Topic: topicOf(table), Table: "shop." + table}.Header())
 	}
-	for _, t := range s.sim.targets {
-		t.queue = append(t.queue, m)
+	for _, r := range s.sim.readers {
+		r.queue = append(r.queue, m)
 	}
 }
 
@@ -167,8 +194,15 @@ func (s *simSource) write(table string, key int64, after simRow) {
 	if after == (simRow{}) {
 		delete(s.tables[table], key)
 	}
-	m := s.encode(table, before, after)
-	m.Headers = []kafka.Header{textHeader(tableevent.TransactionHeader, strconv.FormatInt(s.changes, 10))}
+	if f := s.sim.feed; f != nil && table == simOrders {
+		f.receiver.noteCommit(s.changes, key, before, after, s.logsOnlyKeys)
+	}
+	if s.restored != nil {
+		s.restored.later = append(s.restored.later, s.clone())
+	}
+	c := s.changeOf(table, before, after)
+	s.noteChange(c)
+	m := s.encode(c, textHeader(tableevent.TransactionHeader, strconv.FormatInt(s.changes, 10)))
 	if gap := s.brokenBy(); gap != "" {
 		m.Headers = append(m.Headers, textHeader(guard.MarkHeader, guard.Mark{By: guard.ByLog, Incident: gap}.String()))
 	}
@@ -198,11 +232,11 @@ func (s *simSource) announce(table string, kind connectors.TableEventKind) *conn
 	}
 	terms.Apply(&e.TableEvent)
 	tableevent.MarkEvent(&e.TableEvent, s.brokenBy())
-	sample := s.encode(table, simRow{}, simRow{2, 2, 2, 2})
+	sample := s.encode(s.changeOf(table, simRow{}, simRow{2, 2, 2, 2}))
 	e.Sample = &tableevent.Sample{Key: sample.Key, Value: sample.Value}
 	headers, err := e.Encode()
 	s.sim.must(err)
-	s.publish(table, simMessage{Headers: headers})
+	s.publish(table, simMessage{Headers: headers, event: &e.TableEvent})
 	return &e.TableEvent
 }
 
@@ -211,81 +245,28 @@ func (s *simSource) describeAll() {
 	s.announce(simOrders, connectors.TableDescribed)
 }
 
-// read writes a row of a reload or a repair.
-func (s *simSource) read(table string, before, after simRow, headers ...kafka.Header) {
-	m := s.encode(table, before, after)
-	m.Headers = append([]kafka.Header{textHeader(tableevent.SnapshotHeader, "true")}, headers...)
-	s.publish(table, simMessage{Message: m})
-}
-
-// repair serves a connectors.RepairRequest.
-func (s *simSource) repair(table, sink string, keys []int64, mark guard.Mark) {
-	headers := []kafka.Header{
-		textHeader(tableevent.ReloadHeader, "true"), textHeader(connectors.ForHeader, sink),
-		textHeader(guard.MarkHeader, mark.String()),
-	}
-	for _, key := range keys {
-		row, exists := s.tables[table][key]
-		if exists {
-			s.read(table, simRow{}, row, headers...)
-		} else {
-			s.read(table, simRow{key}, simRow{}, headers...)
-		}
-	}
-}
-
-// advance writes the next chunk of a reload, or the marker that waits for the reloads.
-func (s *simSource) advance() {
-	if len(s.reloads) == 0 {
-		if s.token != 0 {
-			marker := control.Marker{Passed: s.token, Checked: s.token, Order: s.served, Gap: s.gap.ID}
-			s.publish("", simMessage{marker: marker})
-			s.token = 0
-		}
-		return
-	}
-	r := s.reloads[0]
-	if r.id == "" {
-		r.id, r.next = s.sim.newID("reload"), 0
-		s.announce(r.table, connectors.TableReloadBegun)
-	}
-	e := connectors.TableEvent{Reload: r.id, For: r.sinks}
-	r.terms.Apply(&e)
-	tableevent.MarkEvent(&e, s.brokenBy())
-	headers := []kafka.Header{
-		textHeader(tableevent.ReloadHeader, "true"), textHeader(guard.MarkHeader, tableevent.MarkOfReload(&e).String()),
-	}
-	if r.isFirst {
-		headers = nil
-	}
-	keys := slices.DeleteFunc(s.keys(r.table), func(key int64) bool { return key < r.next })
-	for _, key := range keys[:min(len(keys), chunkRows)] {
-		s.read(r.table, simRow{}, s.tables[r.table][key], headers...)
-		r.next = key + 1
-	}
-	if len(keys) <= chunkRows {
-		s.announce(r.table, connectors.TableReloadEnded)
-		s.reloads = s.reloads[1:]
-	}
-}
-
-func (s *simSource) askReload(table string, r connectors.ReloadRequest) {
-	terms := contract.Terms{Asked: r.For}.With(r)
-	if r.Removal == connectors.RemoveAll {
-		terms = terms.Confirm(r.For)
-	}
-	s.reloads = append(s.reloads, &simReload{table: table, sinks: r.For, terms: terms})
-}
-
 // restore replaces the database. The connector then finds its log lost.
-func (s *simSource) restore(backup simDatabase) {
+func (s *simSource) restore(backup simDatabase, committed []simRow) {
+	if f := s.sim.feed; f != nil {
+		f.receiver.noteLostLog(s.simDatabase, backup)
+	}
 	s.simDatabase, s.changes = backup.clone(), s.changes+1
 	s.gap, s.token = connectors.Gap{ID: s.sim.newID("gap"), LostLog: true}, 0
+	s.restartReloads()
 	for _, r := range s.reloads {
-		r.id, r.terms = "", r.terms.AfterLostLog()
+		r.terms = r.terms.AfterLostLog()
 	}
-	s.publish("", simMessage{restored: &backup})
+	s.restored = &simRestore{simDatabase: backup, committed: committed}
+	s.publish("", simMessage{restored: s.restored})
 	s.describeAll()
+}
+
+// gapFor returns the open gap, if it concerns a sink.
+func (s *simSource) gapFor(sink string) control.Gap {
+	if isForOthers(s.gap.For, sink) {
+		return control.Gap{}
+	}
+	return control.Gap{ID: s.gap.ID, LostLog: s.gap.LostLog}
 }
 
 // openGapFor has the copies of a new sink compared.
@@ -297,8 +278,6 @@ func (s *simSource) openGapFor(sink string) {
 		s.gap.For += "," + sink
 	}
 	s.gap.ID = s.sim.newID("gap")
-	for _, r := range s.reloads {
-		r.id = ""
-	}
+	s.restartReloads()
 	s.describeAll()
 }

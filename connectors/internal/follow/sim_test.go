@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/pipeline/backlog"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/supervisor"
 )
@@ -32,7 +33,15 @@ const (
 )
 
 // simFaults removes parts of the product.
-type simFaults struct{ lacksGate, forgetsDoubts, forgetsChanges bool }
+type simFaults struct {
+	lacksGate, forgetsDoubts, forgetsChanges bool
+	// These concern the deletion of records.
+	trimsByAge, forgetsHolds, trustsNewSource bool
+	// These concern the changes during a chunk's read.
+	lacksWindow, dropsUpdatedRows bool
+	// These concern the target of events.
+	takesUnknownForChanged, sendsStaleDeletes, hidesLostLog, forgetsDifferences bool
+}
 
 // simulation is one history of a pipeline. Only its main goroutine draws random numbers.
 type simulation struct {
@@ -46,10 +55,14 @@ type simulation struct {
 	mu      sync.Mutex // guards: all below. Nobody may hold it while calling the supervisor.
 	source  simSource
 	targets []*simTarget
+	// feed may be nil. readers has its place, and those of the targets.
+	feed    *simFeed
+	readers []*simReader
+	marks   backlog.Marks
 	backups []simDatabase
 	lastID  int
 	trace   []string
-	// seen has the phases and questions of the copies.
+	// seen has the phases and questions of the copies, and other situations to reach.
 	seen map[string]bool
 	// violation names the first invariant that has failed.
 	violation string
@@ -83,6 +96,13 @@ func (s *simulation) drain(t *simTarget) {
 	}
 }
 
+// lag lets a reader take some messages, or none.
+func (s *simulation) lag(r *simReader, consume func()) {
+	for n := s.IntN(60) - 10; n > 0 && r.canConsume(); n-- {
+		consume()
+	}
+}
+
 // pass lets some time pass, in which the sinks lag at random.
 func (s *simulation) pass(d time.Duration, withWrites bool) {
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(tick) {
@@ -90,12 +110,17 @@ func (s *simulation) pass(d time.Duration, withWrites bool) {
 			if withWrites && s.IntN(3) == 0 {
 				s.writeOnce()
 			}
+			for withWrites && s.source.chunk != nil && s.IntN(2) == 0 {
+				s.writeInChunk()
+			}
 			s.source.advance()
 			for _, t := range s.targets {
-				for n := s.IntN(60) - 10; n > 0 && len(t.queue) > 0; n-- {
-					t.consume()
-				}
+				s.lag(&t.simReader, t.consume)
 			}
+			if s.feed != nil {
+				s.lag(&s.feed.simReader, s.feed.consume)
+			}
+			s.trim()
 		})
 	}
 }
@@ -118,6 +143,9 @@ func (s *simulation) wait(limit time.Duration) (hasPassed bool) {
 					s.drain(t)
 					t.oracle.checkEqual()
 				}
+				if s.feed != nil {
+					s.feed.receiver.checkComplete()
+				}
 			})
 			return true
 		}
@@ -136,9 +164,16 @@ func (s *simulation) setUp() {
 	for range 3 + s.IntN(50) {
 		s.addOrder()
 	}
-	for _, name := range []string{"a", "b"}[:1+s.IntN(2)] {
+	kinds := []stepKind{pick(s, stepKinds), pick(s, stepKinds)}
+	if s.IntN(2) == 0 {
+		s.feed = s.newFeed()
+		s.readers = append(s.readers, &s.feed.simReader)
+		s.note("target %v", s.feed)
+		kinds[0] = pick(s, []stepKind{kinds[0], noStep}) // only such a copy tells the feed's missed rows
+	}
+	for i, name := range []string{"a", "b"}[:1+s.IntN(2)] {
 		t := &simTarget{
-			sim: s, name: name, step: newSimStep(pick(s, stepKinds)),
+			sim: s, name: name, step: newSimStep(kinds[i], false),
 			db: &memoryTarget{Tables: map[string]*memoryTable{}}, hasSides: s.IntN(2) == 0, dropsColumns: s.IntN(2) == 0,
 		}
 		t.oracle = oracle{target: t, accepted: map[rowID]bool{}, unnoticed: map[rowID]bool{}}
@@ -147,7 +182,7 @@ func (s *simulation) setUp() {
 		s.must(err)
 		t.connect()
 		s.note("target %v", t)
-		s.targets = append(s.targets, t)
+		s.targets, s.readers = append(s.targets, t), append(s.readers, &t.simReader)
 	}
 	s.source.reloads = []*simReload{{table: simCustomers, isFirst: true}, {table: simOrders, isFirst: true}}
 	s.source.describeAll()
@@ -159,6 +194,8 @@ func (s *simulation) recover() {
 		if s.wait(15 * time.Second) {
 			return
 		}
+		s.skipFailed()
+		s.answerMissed()
 		for _, id := range s.copies(asks) {
 			s.request(control.Confirm, id)
 		}
@@ -177,11 +214,12 @@ func (s *simulation) run() {
 		s.supervisor.Stop()
 		s.supervisor.Wait()
 	}()
+	s.pass(6*tick, true)
 	s.recover()
 	for range 1 + s.IntN(2) {
 		s.locked(func() { s.backups = append(s.backups, s.source.clone()) })
 		for range s.IntN(3) {
-			pick(s, []func(){s.addOrders, s.migrate, func() { s.pass(8*time.Second, true) }})()
+			pick(s, []func(){s.addOrders, s.migrate, s.loseOldValues, func() { s.pass(8*time.Second, true) }})()
 		}
 		pick(s, simIncidents)(s)
 		for range 1 + s.IntN(5) {
@@ -251,27 +289,50 @@ func TestSimulation(t *testing.T) {
 	})
 	for _, state := range []string{
 		"repairing ", "reloading ", "needs-confirmation deletes-much", "needs-confirmation unproven",
-		"needs-confirmation displaced", "put back", "left out",
+		"needs-confirmation displaced", "put back", "left out", "changed in a chunk", "suspended",
+		"sent whole", "sent differences", "trimmed", "edited in an outage",
 	} {
 		if _, ok := seen.Load(state); !ok && *simSeeds >= 150 {
-			t.Errorf("no copy has been %q", state)
+			t.Errorf("no seed has reached %q", state)
 		}
 	}
 }
 
-func TestSimulationNeedsGateAndDoubts(t *testing.T) {
+// TestSimulationNeedsEachRule takes one rule out at a time. Each search begins with a seed that has
+// found the fault before, which only saves time.
+func TestSimulationNeedsEachRule(t *testing.T) {
 	t.Parallel()
-	for violation, faults := range map[string]simFaults{
-		"a row is lost":                   {lacksGate: true},
-		"a wrong copy is streaming":       {forgetsDoubts: true},
-		"an undo replaces a newer change": {forgetsChanges: true},
+	for _, c := range []struct {
+		faults    simFaults
+		violation string
+		seed      uint64
+	}{
+		{simFaults{lacksGate: true}, "a row is lost", 2},
+		{simFaults{forgetsDoubts: true}, "a wrong copy is streaming", 132},
+		{simFaults{forgetsChanges: true}, "an undo replaces a newer change", 5},
+		{simFaults{trimsByAge: true}, "an event is lost", 14},
+		{simFaults{trimsByAge: true}, "a row is lost", 3},
+		{simFaults{forgetsHolds: true}, "an event is lost", 34},
+		{simFaults{trustsNewSource: true}, "a row is lost", 10},
+		{simFaults{lacksWindow: true}, "a wrong copy is streaming", 2},
+		{simFaults{dropsUpdatedRows: true}, "a wrong copy is streaming", 17},
+		{simFaults{dropsUpdatedRows: true}, "a mirror differs", 1},
+		{simFaults{takesUnknownForChanged: true}, "an event is no change", 43},
+		{simFaults{sendsStaleDeletes: true}, "an event is no change", 11},
+		{simFaults{hidesLostLog: true}, "a wait hides missed events", 2},
+		{simFaults{forgetsDifferences: true}, "a mirror differs", 2},
 	} {
-		seed := uint64(1)
-		for seed <= 2000 && simulate(t, seed, faults).violation != violation {
+		seed, last := c.seed, c.seed+2000
+		for seed <= last && simulate(t, seed, c.faults).violation != c.violation {
 			seed++
 		}
-		if seed > 2000 {
-			t.Errorf("with %+v, no seed finds that %s", faults, violation)
+		switch {
+		case seed > last:
+			t.Errorf("with %+v, no seed finds that %s", c.faults, c.violation)
+		case simulate(t, seed, simFaults{}).violation != "":
+			t.Errorf("seed %d fails without %+v too", seed, c.faults)
+		case seed != c.seed:
+			t.Logf("replace seed %d by %d for %q", c.seed, seed, c.violation)
 		}
 	}
 }

@@ -55,7 +55,7 @@ var gate = []suite{
 			"internal/pipeline/control": all, "internal/function/dispatch": all,
 			"connectors/internal/cdc/snapshot": all, "connectors/sqlsink/internal/schedule": all,
 			"connectors/internal/cdc/window": all,
-			"connectors/internal/follow":     "TestSimulation TestSimulationNeedsGateAndDoubts",
+			"connectors/internal/follow":     "TestSimulation TestSimulationNeedsEachRule",
 		},
 	},
 	{

@@ -1,4 +1,4 @@
-// Package steprun runs a worker's mapping, join or sum in memory, for simulations.
+// Package steprun runs a worker's mapping, selection, join or sum in memory, for simulations.
 package steprun
 
 import (
@@ -18,6 +18,9 @@ import (
 	"github.com/millrace/millrace/worker/runner"
 	"github.com/millrace/millrace/worker/transform"
 )
+
+// Connector is the name under which each step runs.
+const Connector = "step"
 
 // Step is a running step.
 type Step struct {
@@ -39,8 +42,8 @@ func (s *Step) HasState() bool { return s.operator != nil }
 func (s *Step) Start(ctx context.Context) (err error) {
 	switch keys := s.keys; {
 	case keys == nil || s.mapping != nil:
-	case keys[spec.Mapping] != "":
-		s.mapping, err = worker.OpenMapping(ctx, &api.NodeRun{Name: "step", Config: keys})
+	case keys[spec.Mapping] != "" || keys[spec.SelectOrigins] != "":
+		s.mapping, err = worker.OpenMapping(ctx, &api.NodeRun{Name: Connector, Config: keys})
 	default:
 		values, _ := spec.Spec().Parse(keys) // it lacks only the topics
 		deps := runner.Deps{Logger: slog.New(slog.DiscardHandler), Progress: &runner.Progress{}, Pipeline: "p"}
