@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 // undoRun copies 200 orders, whose state is "paid", into several targets.
@@ -271,6 +272,46 @@ func (r undoRun) followRoute() {
 	awaitRows(r.t, r.targets[0].sql, "SELECT state, count(*) FROM sales GROUP BY state", "paid 200")
 }
 
+// followSwap ends an online migration, after which the kept rows stay and the saved ones can
+// return.
+func (r undoRun) followSwap() {
+	r.restoreLastNight()
+	r.requireUndo()
+	r.loseLog("DELETE FROM orders WHERE id = 50")
+	saved := r.awaitSaved(1)
+	r.write("CREATE TABLE _orders_new (id bigint PRIMARY KEY, state varchar(20), note int DEFAULT 7)",
+		"INSERT INTO _orders_new (id, state) SELECT id, state FROM orders")
+	r.wait("copy")
+	r.write("RENAME TABLE orders TO _orders_old, _orders_new TO orders", "DROP TABLE _orders_old")
+	r.wait("copy")
+	r.requireStates("swapped", map[string]int{"paid": 199})
+	r.write("RENAME TABLE orders TO sales")
+	r.wait("copy")
+	r.command("undo", "copy", "sales", "--incident", saved[0].Incident)
+	awaitRows(r.t, r.targets[0].sql, "SELECT state, count(*) FROM sales GROUP BY state", "paid 200")
+}
+
+// forgetLostUndo has a target that loses an undo, and then its saved rows, as in a restore.
+func (r undoRun) forgetLostUndo() {
+	saved, copies := r.restoreLastNight()[0], r.targets[0].sql
+	r.requireUndo()
+	dropAndRestart := func(table string) {
+		r.Kill()
+		execute(r.t, copies.db, "DROP TABLE "+table)
+		r.start()
+		r.wait("copy")
+	}
+	dropAndRestart(guard.KeptName(saved.Copy))
+	r.await("the end of the undo", func() bool {
+		all := r.parsedStatus().SavedRows
+		return len(all) > 0 && all[0].UndoneUnixMS == 0
+	})
+	dropAndRestart(saved.SavedIn)
+	r.await("the end of the lost table", func() bool {
+		return !strings.Contains(string(r.status()), saved.SavedIn+": ")
+	})
+}
+
 // requireRefusedEdit applies further keys that would hide values of some rows.
 func (r undoRun) requireRefusedEdit(keys, rows string) {
 	r.t.Helper()
@@ -452,6 +493,8 @@ func TestUndo(t *testing.T) {
 		"newer-all":   {"mysql", all, undoRun.undoAfterChanges},
 		"unique":      {"postgres", []string{"postgres", "mysql", "mongodb"}, undoRun.meetUniqueIndex},
 		"sum":         {"postgres", all[:1], undoRun.refuseBehindSum},
+		"swap":        {"mariadb", all[:1], undoRun.followSwap},
+		"lost-undo":   {"postgres", all[:1], undoRun.forgetLostUndo},
 		"route":       {"postgres", all[:1], undoRun.followRoute},
 		"mask":        {"postgres", all, undoRun.maskSavedRows},
 		"mask-asked":  {"postgres", all[:1], undoRun.maskDuringQuestion},
