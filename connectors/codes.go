@@ -194,7 +194,8 @@ const (
 	CodeUnmaskedCopy Code = "unmasked-copy"
 	// CodeMaskRemoved means that an edit removes the mask of a field that later records can have.
 	CodeMaskRemoved Code = "mask-removed"
-	// CodeSavedRowsDropped means that an edit drops saved rows, because it may hide their values.
+	// CodeSavedRowsDropped means that an edit may hide values of saved or kept rows, so a user must
+	// give them up first.
 	CodeSavedRowsDropped Code = "saved-rows-dropped"
 	// CodeCheckFailed means that a check could not run, so other problems may be unknown.
 	CodeCheckFailed Code = "check-failed"

@@ -97,7 +97,7 @@ func pipelineRoutes() []route {
 		},
 		{
 			method: http.MethodPost, path: one + "/undo", handle: undoIncident, in: api.IncidentUndoRequest{},
-			out: ok(api.Undone{}), about: "Put the saved rows of an incident back into their copies.",
+			out: ok(api.Undone{}), about: "Put the saved rows of an incident back into their copies, or discard them.",
 		},
 		{
 			method: http.MethodPost, path: one + "/sync", handle: syncPipeline, in: api.SyncRequest{},
@@ -195,6 +195,9 @@ func pipelineStatus(s *Server, r *http.Request) (int, any, error) {
 		}
 		for i := range out.Problems {
 			out.Problems[i].Keys = ""
+		}
+		for i := range out.SavedRows {
+			out.SavedRows[i].LeftOutKeys = ""
 		}
 	}
 	return http.StatusOK, out, err

@@ -175,7 +175,9 @@ func printProofs(w io.Writer, tables []api.TableProof, all bool) {
 		case t.Repaired:
 			result += " after a reload"
 		}
-		if t.KeptRows > 0 {
+		if t.Result == api.ProofKept {
+			result += fmt.Sprintf("; kept or expired rows: %d", t.KeptRows)
+		} else if t.KeptRows > 0 {
 			result += fmt.Sprintf("; apart from %d kept or expired rows", t.KeptRows)
 		}
 		if len(t.Created) > 0 {

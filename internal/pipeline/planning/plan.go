@@ -145,6 +145,7 @@ func (s *Planner) PlanChange(ctx context.Context, c *revision.Change) *api.Pipel
 		p.checkProtection()
 		p.checkRemovedMasks()
 		p.checkSavedRows(s.live.SavedBookOf(c.Spec.Name).List())
+		p.checkKeptRows(s.live.BoardOf(c.Spec.Name).States())
 		p.contexts.checkReaders(p)
 		p.checkStepsBehindKafka()
 		s.noteCreatedTables(p)
