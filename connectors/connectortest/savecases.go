@@ -72,7 +72,7 @@ func (r *eventRun) saved() (all []guard.SavedTable) {
 	r.t.Helper()
 	r.request(guard.Request{Count: true})
 	for name, value := range r.notes.memoryNotes {
-		if table, ok := guard.ReadSavedNote(name, value); ok {
+		if table, ok := guard.ReadSavedNote(name, value); ok && table.Kind != guard.KeptPointer {
 			all = append(all, table)
 		}
 	}

@@ -115,7 +115,7 @@ func (e saver) begin(ctx context.Context) error {
 }
 
 // end follows the event's other steps. A copy regains its continuity when no question is left.
-func (e saver) end(context.Context) error {
+func (e saver) end(ctx context.Context) error {
 	c := &e.s.Continuity
 	switch {
 	case !e.isActive():
@@ -129,6 +129,7 @@ func (e saver) end(context.Context) error {
 	}
 	if e.isActive() && e.f.gate.hasKept[e.s.Target] { // an earlier connector may have kept the rows
 		c.Keeps = true
+		return e.f.gate.pointToKept(ctx, e.s.Target)
 	}
 	return nil
 }

@@ -26,6 +26,11 @@ func (g *gate) keeps(ctx context.Context, table string) (bool, error) {
 // setKeeps stores whether a copy may have kept rows.
 func (g *gate) setKeeps(ctx context.Context, table string, keeps bool) error {
 	delete(g.hasKept, table)
+	if keeps {
+		if err := g.pointToKept(ctx, table); err != nil {
+			return err
+		}
+	}
 	for _, s := range g.f.StatesOf(table) {
 		if s.Continuity.Keeps == keeps {
 			continue
@@ -38,6 +43,25 @@ func (g *gate) setKeeps(ctx context.Context, table string, keeps bool) error {
 	}
 	return nil
 }
+
+// pointToKept notes a guard.KeptPointer. A check of the saved tables removes it when the keeping
+// has ended.
+func (g *gate) pointToKept(ctx context.Context, table string) error {
+	sources := g.f.sourcesOf(table)
+	if err := g.saved.load(ctx); err != nil {
+		return err
+	}
+	if len(sources) == 0 || slices.ContainsFunc(g.saved.of(table), isPointer) {
+		return nil
+	}
+	pointer := guard.SavedTable{
+		Name: g.f.workKeys(table, "pointer "+g.f.tc.Connector).Table, Copy: table, Table: sources[0],
+		Kind: guard.KeptPointer, BeganUnixMS: time.Now().UnixMilli(), Whole: true,
+	}
+	return g.saved.store(ctx, pointer, true)
+}
+
+func isPointer(table guard.SavedTable) bool { return table.Kind == guard.KeptPointer && !table.Gone }
 
 // release ends the keeping of a copy's rows.
 func (g *gate) release(ctx context.Context, table string) error {

@@ -331,7 +331,7 @@ func (g *gate) adopt(ctx context.Context, saved guard.SavedTable) (guard.SavedTa
 		}
 		saved.Copy = states[0].Target
 	}
-	exists, err := g.archive.HasTable(ctx, saved.Name)
+	exists, err := g.exists(ctx, saved)
 	if err != nil {
 		return saved, err
 	}

@@ -316,8 +316,8 @@ func (t *savedTables) checkAll(ctx context.Context) error {
 }
 
 func (t *savedTables) check(ctx context.Context, table guard.SavedTable) error {
-	exists, err := t.archive.HasTable(ctx, table.Name)
-	if err != nil {
+	exists, err := t.f.gate.exists(ctx, table)
+	if err != nil || exists && isPointer(table) {
 		return err
 	}
 	if !exists {
@@ -335,6 +335,14 @@ func (t *savedTables) check(ctx context.Context, table guard.SavedTable) error {
 	table.Unkept = !keeps
 	t.f.afterCommit(func(ctx context.Context) error { return t.store(ctx, table, true) })
 	return err
+}
+
+// exists reports whether the target has the table that a note stands for.
+func (g *gate) exists(ctx context.Context, table guard.SavedTable) (bool, error) {
+	if isPointer(table) {
+		return g.archive.HasTable(ctx, g.f.keptName(table.Copy))
+	}
+	return g.archive.HasTable(ctx, table.Name)
 }
 
 // isFollowed reports whether one of the later tables belongs to another incident. An incident saves

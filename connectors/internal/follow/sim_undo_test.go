@@ -75,7 +75,8 @@ func (s *simulation) undo() {
 		}
 		t.countSaved()
 		all := slices.DeleteFunc(t.savedTables(), func(saved guard.SavedTable) bool {
-			return saved.Uncounted || t.step.kind.isConnected(tableOf(saved.Name)) // the leader refuses these
+			isRefused := t.step.kind.isConnected(tableOf(saved.Name)) // by the leader
+			return saved.Uncounted || isPointer(saved) || isRefused
 		})
 		if len(all) > 0 {
 			saved = pick(s, all)

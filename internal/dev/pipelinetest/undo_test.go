@@ -270,6 +270,10 @@ func (r undoRun) followRoute() {
 	r.requireUndo()
 	r.edit("routes: [{from: orders, to: sales}]")
 	awaitRows(r.t, r.targets[0].sql, "SELECT state, count(*) FROM sales GROUP BY state", "paid 200")
+
+	r.command("undo", "copy", "--discard") // the kept rows must follow without any saved ones
+	r.edit("routes: [{from: orders, to: deals}]")
+	awaitRows(r.t, r.targets[0].sql, "SELECT state, count(*) FROM deals GROUP BY state", "paid 200")
 }
 
 // followSwap ends an online migration, after which the kept rows stay and the saved ones can

@@ -65,6 +65,9 @@ const (
 	UndeliveredRows SavedKind = "deliveries"
 	// ReplacedKeptRows are kept rows that the source's log has changed.
 	ReplacedKeptRows SavedKind = "kept"
+	// KeptPointer marks a note without a table. It tells a later connector which copy has kept
+	// rows, because an edit may give that copy another name.
+	KeptPointer SavedKind = "pointer"
 )
 
 func (k SavedKind) incident(at time.Time) string {

@@ -25,6 +25,8 @@ func (t SavedTable) UndoRule() UndoRule {
 	switch {
 	case t.Kind == ReplacedKeptRows: // a newer change is the reason why each of them is here
 		return UndoRule{All: true}
+	case t.Kind == KeptPointer:
+		return UndoRule{All: true}
 	case t.Kind == UndeliveredRows: // only a later delivery changes such a row, and the copy then has it
 		return UndoRule{Present: true}
 	}

@@ -164,6 +164,9 @@ func (b *SavedBook) Show(p *stored.Pipeline) (shown []api.SavedRows) {
 // Leftovers names the tables that no longer expire when the pipeline is deleted.
 func (b *SavedBook) Leftovers() (left []api.Leftover) {
 	for _, e := range b.List() {
+		if e.Kind == guard.KeptPointer {
+			continue
+		}
 		left = append(left, api.Leftover{
 			Message: fmt.Sprintf("The target %q has saved rows of %s in table %s, which no longer expire.",
 				e.Target, e.Table, e.Name),

@@ -170,7 +170,8 @@ func chooseSaved(p *stored.Pipeline, all []live.SavedEntry, in api.IncidentUndoR
 	}
 	all = slices.DeleteFunc(all, func(e live.SavedEntry) bool {
 		isOther := cmp.Or(in.Incident, e.Incident) != e.Incident || cmp.Or(in.Target, e.Target) != e.Target
-		return isOther || !in.Discard && (e.Rows == 0 || e.Masked)
+		isUseless := e.Rows == 0 || e.Masked
+		return isOther || e.Kind == guard.KeptPointer || isUseless && !in.Discard
 	})
 	if len(all) == 0 {
 		return nil, fault.New(fault.NotFound, "No such rows are saved; %s lists the saved rows",

@@ -248,7 +248,7 @@ func (k *savedKeeper) discardDue(ctx context.Context, o status.Observation, sink
 // exposedRows returns the problems of the masked tables that a sink has not dropped.
 func (k *savedKeeper) exposedRows(sink stored.Member) (problems []api.PipelineProblem) {
 	for _, e := range k.saved.List() {
-		if e.Target == sink.Part && e.Masked {
+		if e.Target == sink.Part && e.Masked && e.Kind != guard.KeptPointer {
 			problems = append(problems, api.PipelineProblem{
 				Severity: api.SeverityWarning, Code: string(connectors.CodeLeftover), Part: sink.Part,
 				Message: fmt.Sprintf("Table %s has saved rows with values that a step now hides, and the sink has not "+
