@@ -183,8 +183,8 @@ const (
 	// CodeRowsParked means that a step or a target of events has suspended some rows. Their changes
 	// wait, and all other rows continue.
 	CodeRowsParked Code = "rows-parked"
-	// CodeOldValuesMissing means that a condition needs the old values of updates, but does not get
-	// them. All columns then count as changed.
+	// CodeOldValuesMissing means that a step or target needs old values, but does not get them. A
+	// change whose result depends on them waits.
 	CodeOldValuesMissing Code = "old-values-missing"
 	// CodeUnapproved means that a pipeline holds back a new table or column until a user approves it.
 	CodeUnapproved Code = "unapproved"

@@ -149,3 +149,7 @@ const (
 
 // CauseTruncated is the TableEvent.Cause of both events of a truncation. It is stored in topics.
 const CauseTruncated = "was truncated"
+
+// CauseNewCascades is the TableEvent.Cause of a reload that is only a precaution: the foreign keys
+// of the table have changed, but no cascade is known to have run. It is stored in topics.
+const CauseNewCascades = "has other foreign key cascades than before"

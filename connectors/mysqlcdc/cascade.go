@@ -122,6 +122,9 @@ func (s *stream) cascade(
 	}
 	if !body.unchecked {
 		s.cascadeMarks.RowChanged(sh.id, sh.table, before, after)
+		if err := s.doubtUnknownCascades(ctx, sh, before, after); err != nil {
+			return nil, nil, err
+		}
 	}
 	split := after != nil && !s.set.Shape.UpdateKeys && keyChanged(sh.table.RecordKey(), before, after)
 	if s.snap.ParentRowChanged(sh.id, sh.table, before, after, !body.unchecked && !split) && !body.unchecked {
@@ -129,6 +132,24 @@ func (s *stream) cascade(
 		err = s.snap.WriteCascades(ctx, &s.children, sh.id, sh.table, before, after)
 	}
 	return before, after, err
+}
+
+// doubtUnknownCascades notices the cascades of a row change through foreign keys that are so new that
+// only the catalog has them.
+func (s *stream) doubtUnknownCascades(ctx context.Context, sh *shape, before, after record.Row) error {
+	for _, child := range s.snap.UnknownCascades() {
+		keys, err := s.cascadeGuard.foreignKeys(ctx, s, child)
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			c := snapshot.Cascade{Key: key}
+			if parentOf(&key).stored(s.server.lowerNames) == sh.id && c.Fires(sh.table, before, after) {
+				s.snap.DoubtCascades(child)
+			}
+		}
+	}
+	return nil
 }
 
 // refreshCascadeMarks prepares the marks for the rows of an event.
@@ -162,7 +183,7 @@ func (s *stream) doubtCascades(q *statement, c *tableChange) {
 	if c.old != (tableID{}) || slices.ContainsFunc(s.snap.ReferredColumns(c.id), c.affects) {
 		for _, child := range s.snap.Children(cmp.Or(c.old, c.id)) {
 			s.snap.Altered(child)
-			s.snap.DoubtCascades(child)
+			s.snap.CascadesChanged(child)
 		}
 	}
 	if !s.tracker.listed[c.id] || !s.set.filter.table(c.id) || s.schema.isToolTable(c.id) {
@@ -171,7 +192,7 @@ func (s *stream) doubtCascades(q *statement, c *tableChange) {
 	for words := newCursor(q.sql, q.db, q.dialect); words.at.kind != tokenEnd; words.step() {
 		if words.word("DELETE", "UPDATE") && words.at.is("CASCADE", "SET") ||
 			words.word("DROP") && words.at.is("FOREIGN", "CONSTRAINT") && s.snap.HasCascades(c.id) {
-			s.snap.DoubtCascades(c.id)
+			s.snap.CascadesChanged(c.id)
 			return
 		}
 	}

@@ -39,23 +39,32 @@ func (g *cascadeGuard) noteStatement(changes []tableChange, parsed bool) {
 	}
 }
 
+// foreignKeys returns the foreign keys of a table, as the catalog has them.
+func (g *cascadeGuard) foreignKeys(ctx context.Context, s *stream, id tableID) ([]connectors.ForeignKey, error) {
+	if keys, isKnown := g.declared[id]; isKnown {
+		return keys, nil
+	}
+	keys, err := s.children.readForeignKeys(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if g.declared == nil {
+		g.declared = map[tableID][]connectors.ForeignKey{}
+	}
+	g.declared[id] = keys
+	return keys, nil
+}
+
 // cascadesFrom returns the cascades from a table to the captured ones.
 func (g *cascadeGuard) cascadesFrom(ctx context.Context, s *stream, parent tableID) ([]childCascade, error) {
 	if g.byParent != nil {
 		return g.byParent[parent], nil
 	}
-	if g.declared == nil {
-		g.declared = map[tableID][]connectors.ForeignKey{}
-	}
 	byParent := map[tableID][]childCascade{}
 	for id := range s.Captured() {
-		keys, isKnown := g.declared[id]
-		if !isKnown {
-			var err error
-			if keys, err = s.children.readForeignKeys(ctx, id); err != nil {
-				return nil, err
-			}
-			g.declared[id] = keys
+		keys, err := g.foreignKeys(ctx, s, id)
+		if err != nil {
+			return nil, err
 		}
 		for _, key := range keys {
 			if from := parentOf(&key).stored(s.server.lowerNames); cascades(&key) {

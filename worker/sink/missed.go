@@ -36,7 +36,7 @@ func (l *loop) noteMissed(ctx context.Context, tp kafka.TopicPartition, m *kafka
 		return l.findings.noteTruncation(ctx, tp, &event.TableEvent, found)
 	case event.Kind != connectors.TableReloadEnded:
 		return l.findings.set(ctx, tp, &event.TableEvent, nil)
-	case event.Cause == "" || event.EndsTruncation():
+	case event.Cause == "" || event.Cause == connectors.CauseNewCascades || event.EndsTruncation():
 		return nil
 	}
 	return l.findings.set(ctx, tp, &event.TableEvent, found)

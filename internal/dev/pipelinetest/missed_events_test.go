@@ -76,6 +76,37 @@ func TestMissedEvents(t *testing.T) {
 	}
 }
 
+// TestNewCascadeAsksOnlyAfterALoss adds foreign keys on MariaDB, whose binlog lacks their cascades.
+// That alone must not need a person. A cascade that runs before the source knows its key must.
+func TestNewCascadeAsksOnlyAfterALoss(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	source := sourceServer(t, "mariadb")(t)
+	r := tableRun{startNode(t), source, newTarget(t, "postgres", source)}
+	const cascade = "FOREIGN KEY (a) REFERENCES a (id) ON DELETE CASCADE"
+	r.write("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1), (2)",
+		"CREATE TABLE b (id int PRIMARY KEY, a int)", "INSERT INTO b VALUES (1, 1)",
+		"CREATE TABLE c (id int PRIMARY KEY, a int)", "INSERT INTO c VALUES (2, 2)")
+	hook, hookURL := httpInbox(t)
+	r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: "%s"}], targets: [{name: db, url: "%s"},
+		{name: hook, url: "%s/in"}]}`, source.url(), r.tg.url, hookURL))
+	r.wait("copy")
+
+	r.write("ALTER TABLE b ADD "+cascade, "CREATE TABLE d (id int PRIMARY KEY, a int, "+cascade+")")
+	r.wait("copy")
+	r.write("DELETE FROM a WHERE id = 1")
+	r.wait("copy")
+	r.awaitStatus("copy", "copy: streaming")
+	var taken int
+	requireTexts(t, "a known cascade", takeChanges(t, hook, &taken), "a DELETE 1", "b DELETE 1")
+
+	r.command("pause", "copy")
+	r.awaitStatus("copy", "copy: paused")
+	r.write("ALTER TABLE c ADD "+cascade, "DELETE FROM a WHERE id = 2")
+	r.command("resume", "copy")
+	r.awaitStatus("copy", "copy: degraded", "millrace pipeline missed send copy")
+}
+
 // TestReloadKeepsASkippedRow skips a row of a reload at a failed step. The source still has that
 // row, so the copy must keep it.
 func TestReloadKeepsASkippedRow(t *testing.T) {

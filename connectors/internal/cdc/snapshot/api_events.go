@@ -43,6 +43,14 @@ func (n *Snapshot[K, P, T]) HasCascades(id K) bool { return n.cascades.HasCascad
 // cascades to.
 func (n *Snapshot[K, P, T]) DoubtCascades(id K) { n.cascades.DoubtCascades(id) }
 
+// CascadesChanged reloads a table whose foreign keys may have changed, and the tables that it
+// cascades to. The reload brings the new foreign keys from the catalog.
+func (n *Snapshot[K, P, T]) CascadesChanged(id K) { n.cascades.CascadesChanged(id) }
+
+// UnknownCascades returns the tables that await the reload of CascadesChanged. Until it begins,
+// the caller must notice their cascades, and call DoubtCascades.
+func (n *Snapshot[K, P, T]) UnknownCascades() []K { return n.cascades.UnknownCascades() }
+
 // ParentChanged reloads the children of a table whose deletes or updates the sinks do not get.
 func (n *Snapshot[K, P, T]) ParentChanged(id K, op record.Op) { n.cascades.ParentChanged(id, op) }
 

@@ -113,10 +113,31 @@ func (n *cascadeFollower[K, P]) HasCascades(id K) bool {
 }
 
 // DoubtCascades implements Snapshot.DoubtCascades.
-func (n *cascadeFollower[K, P]) DoubtCascades(id K) {
+func (n *cascadeFollower[K, P]) DoubtCascades(id K) { n.reloadTree(id, causeCascade) }
+
+// CascadesChanged implements Snapshot.CascadesChanged.
+func (n *cascadeFollower[K, P]) CascadesChanged(id K) { n.reloadTree(id, connectors.CauseNewCascades) }
+
+// UnknownCascades implements Snapshot.UnknownCascades.
+func (n *cascadeFollower[K, P]) UnknownCascades() (out []K) {
+	for name, r := range n.at.Events.repeats {
+		if r.cause == connectors.CauseNewCascades {
+			out = append(out, n.log.Named(name))
+		}
+	}
+	for name, s := range n.at.Stale {
+		if s.Cause == connectors.CauseNewCascades {
+			out = append(out, n.log.Named(name))
+		}
+	}
+	return out
+}
+
+// reloadTree reloads a table, and the tables that it cascades to.
+func (n *cascadeFollower[K, P]) reloadTree(id K, cause string) {
 	tables := []K{id}
 	for i := 0; i < len(tables); i++ {
-		n.requests.Repeat(tables[i], causeCascade)
+		n.requests.Repeat(tables[i], cause)
 		for _, child := range n.Children(tables[i]) {
 			if !slices.Contains(tables, child) {
 				tables = append(tables, child)

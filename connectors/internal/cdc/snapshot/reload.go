@@ -93,7 +93,8 @@ func (n *reloadEvents[K, P]) startReload(id K) {
 	next := reload{id: n.begun[name].id, sinks: n.begun[name].sinks}
 	if next.sinks == "" { // otherwise some copies stay as they are
 		next.cause = n.at.Stale[name].Cause
-		if _, waits := n.at.Events.repeats[name]; waits {
+		if r, waits := n.at.Events.repeats[name]; waits {
+			next.cause = graverCause(next.cause, r.cause)
 			n.at.Events.terms.askForAll(name)
 		}
 		delete(n.at.Events.repeats, name)

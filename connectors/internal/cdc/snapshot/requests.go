@@ -254,9 +254,12 @@ type repeat struct {
 func (n *readRequests[K, P]) Repeat(id K, cause string) {
 	name := id.String()
 	n.reloads.voidReload(name)
-	if _, waits := n.at.Events.repeats[name]; !waits {
-		n.at.Events.repeats[name] = repeat{cause: cause, since: time.Now()}
+	r, waits := n.at.Events.repeats[name]
+	if !waits {
+		r.since = time.Now()
 	}
+	r.cause = graverCause(r.cause, cause)
+	n.at.Events.repeats[name] = r
 }
 
 // startRepeats requests the repeated reloads whose pause is over, and those with a change from

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -56,8 +57,19 @@ func (n *staleTables[K]) Unread(id K, cause string) {
 	n.markStale(id.String(), Stale{Cause: cause, Unread: true})
 }
 
+// graverCause returns the cause of a reload that has two. That is the earlier one, unless it is
+// only a precaution, which would hide a loss from the targets of events.
+func graverCause(earlier, later string) string {
+	if earlier == "" || earlier == connectors.CauseNewCascades {
+		return cmp.Or(later, earlier)
+	}
+	return earlier
+}
+
 func (n *staleTables[K]) markStale(name string, s Stale) {
 	if old, ok := n.at.Stale[name]; ok && (old.Unread || !s.Unread) {
+		old.Cause = graverCause(old.Cause, s.Cause)
+		n.at.Stale[name] = old
 		return // the earlier finding has the same fix, or a wider one
 	}
 	if n.at.Stale == nil {
