@@ -134,8 +134,8 @@ func (s *stream) cascade(
 	return before, after, err
 }
 
-// doubtUnknownCascades notices the cascades of a row change through foreign keys that are so new that
-// only the catalog has them.
+// doubtUnknownCascades notices the cascades of a row change through foreign keys that are so new
+// that only the catalog has them.
 func (s *stream) doubtUnknownCascades(ctx context.Context, sh *shape, before, after record.Row) error {
 	for _, child := range s.snap.UnknownCascades() {
 		keys, err := s.cascadeGuard.foreignKeys(ctx, s, child)

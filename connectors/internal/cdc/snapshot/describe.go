@@ -127,7 +127,8 @@ func (n *tableDescriber[K, P]) describe(id K, d *Description, force bool) {
 	}
 	if !d.Logged && !reflect.DeepEqual(e.Cascades, d.Cascades) {
 		continues := slices.EqualFunc(e.Cascades, d.Cascades, Cascade.continues)
-		// A connector that had no table events before has not followed the cascades of a loaded table.
+		// A connector that had no table events before has not followed the cascades of a loaded
+		// table.
 		wasUntold := !known && !a.inPipeline && !n.at.Events.listed && !n.loads.Reading(id) && a.Options.ReadsNew()
 		if e.Cascades = d.Cascades; known && !continues || wasUntold {
 			n.cascades.CascadesChanged(id)
