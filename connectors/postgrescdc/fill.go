@@ -112,6 +112,7 @@ func (f *filler) fill(ctx context.Context, s *stream) error {
 			f.close()
 			return fmt.Errorf("cannot read the large values that updates of %s lack: %w", sh.id, err)
 		}
+		takeFromBatch(s.batch.Records, rows)
 		if s.set.marksLostValues() {
 			f.markLost(s, rows)
 			continue

@@ -21,15 +21,20 @@ func (s *settings) marksLostValues() bool { return s.complete && s.Shape.Stream 
 
 func isAbsent(d record.Datum) bool { return d.Kind == record.KindAbsent }
 
-// markLost follows the look-up of some rows of one table.
-func (f *filler) markLost(s *stream, rows []lack) {
-	records := s.batch.Records
+// takeFromBatch follows the look-up of some rows of one table. It completes them from their other
+// versions among the records.
+func takeFromBatch(records []record.Record, rows []lack) {
 	for _, l := range rows {
 		takeFromEarlier(records, l)
 	}
 	for _, l := range slices.Backward(rows) {
 		takeFromLater(records, l)
 	}
+}
+
+// markLost marks the changes of those rows that still lack a value.
+func (f *filler) markLost(s *stream, rows []lack) {
+	records := s.batch.Records
 	for _, l := range rows {
 		r := &records[l.record]
 		if !slices.ContainsFunc(l.row, isAbsent) || cdc.IsEventsOnly(r) {

@@ -247,7 +247,8 @@ var pipelineShards = []suite{
 				TestIncidents TestRandomIncidents TestLostLogIsRepaired TestOversizedRowWaits TestOlderDumpAsks
 				TestRestoredTarget TestEmptiedSQLCopy TestRestoredTargetWithoutRepairs TestInterruptedChanges
 				TestCopyRecoversWhenItsTriggerIsDropped TestTablesHaveOneOwner TestSinkWithItsStateObeysTheRecord
-				TestCopyEmptiedDuringFirstComparison TestMissedEvents TestReloadKeepsASkippedRow`,
+				TestCopyEmptiedDuringFirstComparison TestMissedEvents TestReloadKeepsASkippedRow
+				TestNewCascadeAsksOnlyAfterALoss`,
 		},
 	},
 	{
