@@ -141,8 +141,9 @@ func (s *simulation) emptyCopy() {
 	s.locked(func() {
 		s.note("%s loses its orders", t.name)
 		t.uncommitted, s.source.changes = nil, s.source.changes+1
-		if s.feed != nil && t.step.kind == noStep {
-			s.feed.receiver.noteEmptied(t.rowsOf(simOrders, "id"))
+		for key, row := range t.rowsOf(simOrders, "id") {
+			t.oracle.emptied = append(t.oracle.emptied, row.number("val"))
+			s.noteLacking(t, key)
 		}
 		t.oracle.excuse(func() { t.db.Tables[t.db.nameOf(simOrders)].Rows = nil })
 	})
@@ -180,6 +181,7 @@ func (s *simulation) skipChange() {
 			s.note("%s skips a change", t.name)
 			t.skipsNext = true
 			s.addOrder()
+			s.noteLacking(t, slices.Max(s.source.keys(simOrders)))
 			s.drain(t)
 			t.skipsNext = false
 		}

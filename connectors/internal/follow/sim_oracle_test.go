@@ -21,6 +21,8 @@ type rowID struct {
 type oracle struct {
 	target *simTarget
 	owed   []owedRow
+	// emptied has the values of the orders that a user has removed from the copy.
+	emptied []int64
 	// restored is the latest restore that has reached the target, or nil.
 	restored *simRestore
 	// accepted has the rows that may differ, because a user has kept them or put them back. With
@@ -53,7 +55,7 @@ func (o *oracle) noteRestore(restored *simRestore) {
 	o.restored = restored
 	t, d := o.target, restored.simDatabase
 	for _, order := range restored.committed {
-		if t.step.kind.show(order)[0] != 0 {
+		if t.step.kind.show(order)[0] != 0 && !slices.Contains(o.emptied, order[1]) {
 			row := memoryRow{}
 			row.set("id", order[0])
 			row.set("val", order[1])

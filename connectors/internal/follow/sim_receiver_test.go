@@ -170,10 +170,11 @@ func (r *receiver) noteAnswer(answer control.Request) {
 // noteWhole follows an answer with all rows of the table, which cannot tell the deleted ones.
 func (r *receiver) noteWhole() { maps.Copy(r.mayStay, r.missed) }
 
-// noteEmptied follows the loss of a copy's rows. No repair can name them as extra rows afterwards.
-func (r *receiver) noteEmptied(rows map[int64]memoryRow) {
-	for key := range rows {
-		r.mayStay[key] = true
+// noteLacking follows the loss of an order in a copy. If a lost log deletes that order before the
+// copy is repaired, no comparison can name it for the receiver.
+func (s *simulation) noteLacking(t *simTarget, key int64) {
+	if s.feed != nil && t.step.kind == noStep {
+		s.feed.receiver.mayStay[key] = true
 	}
 }
 

@@ -313,7 +313,7 @@ func TestSimulationNeedsEachRule(t *testing.T) {
 		{simFaults{trimsByAge: true}, "an event is lost", 14},
 		{simFaults{trimsByAge: true}, "a row is lost", 3},
 		{simFaults{forgetsHolds: true}, "an event is lost", 34},
-		{simFaults{trustsNewSource: true}, "a row is lost", 10},
+		{simFaults{trustsNewSource: true}, "a row is lost", 36},
 		{simFaults{lacksWindow: true}, "a wrong copy is streaming", 2},
 		{simFaults{dropsUpdatedRows: true}, "a wrong copy is streaming", 17},
 		{simFaults{dropsUpdatedRows: true}, "a mirror differs", 1},
