@@ -44,7 +44,8 @@ func (g *gate) noteLogged(ctx context.Context, records []record.Record) error {
 
 // loggedChanges returns the keys that the log changes in the copies with watched tables.
 func (g *gate) loggedChanges(ctx context.Context, records []record.Record) (all []*admission, _ error) {
-	if g.saved.known != nil && len(g.saved.watched) == 0 {
+	// A history can have saved rows, but no undo. Its key is also wider than that of the log.
+	if g.f.Shape == tables.History || g.saved.known != nil && len(g.saved.watched) == 0 {
 		return nil, nil
 	}
 	type kind struct {
