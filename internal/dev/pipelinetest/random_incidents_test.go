@@ -3,20 +3,17 @@ package pipelinetest
 import (
 	"cmp"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
-	"github.com/millrace/millrace/internal/kafka"
 )
 
 // incidentRun is a pipeline with default settings between two private servers.
@@ -31,35 +28,55 @@ type incidentRun struct {
 	// alias is the target under another port.
 	alias     *database
 	usesAlias bool
+
+	// The ledger's tables also go to three targets behind statusFilter. board is a copy.
+	ledger         *ledger
+	receiver       receiverAccount
+	board, history *database
+	mayLoseEvents  bool
 }
 
 type incident struct {
 	name  string
 	cause func(*incidentRun)
+	// losesEvents allows the question about missed changes. No other incident may need a person.
+	losesEvents bool
 }
 
-var incidents = []incident{
-	{"kill", func(r *incidentRun) { r.whileDown(func() {}) }},
-	{"lost log", func(r *incidentRun) { r.whileDown(func() { r.dropLog(r.servers.admin) }) }},
-	{"restored source", (*incidentRun).restoreSource},
-	{"failover", func(r *incidentRun) { r.failOver(r.IntN(2) == 0) }},
-	{"restored target", (*incidentRun).restoreTarget},
-	{"emptied target", func(r *incidentRun) { execute(r.t, r.tg.sql.db, "DROP OWNED BY current_user") }},
-	{"expired records", func(r *incidentRun) { r.loseRecords(false) }},
-	{"deleted topic", func(r *incidentRun) { r.loseRecords(true) }},
-	{"lock", (*incidentRun).lockCopy},
-	{"read-only target", (*incidentRun).refuseWrites},
-	{"rotated password", (*incidentRun).rotatePassword},
-	{"edit", (*incidentRun).edit},
+// constantIncidents are part of each run. The two lost logs give both answers a turn.
+var constantIncidents = []incident{
+	{"lost log", func(r *incidentRun) { r.whileDown(func() { r.dropLog(r.servers.admin) }) }, true},
+	{"undo", (*incidentRun).undo, true},
+	{"busy reload", (*incidentRun).reloadWhileViewed, false},
+	{"new table", (*incidentRun).addTable, false},
+	{"edit in an outage", (*incidentRun).editInOutage, false},
+	{"reload in an outage", (*incidentRun).reloadInOutage, false},
 }
 
-// TestRandomIncidents runs random statements through a series of incidents. After each, the pipeline
-// must recover without a person, and its copy must be equal as soon as it says that it has caught up.
+var drawnIncidents = []incident{
+	{"kill", func(r *incidentRun) { r.whileDown(func() {}) }, false},
+	{"restored source", (*incidentRun).restoreSource, true},
+	{"failover", func(r *incidentRun) { r.failOver(r.IntN(2) == 0) }, true},
+	{"restored target", (*incidentRun).restoreTarget, false},
+	{"emptied target", func(r *incidentRun) { execute(r.t, r.tg.sql.db, "DROP OWNED BY current_user") }, false},
+	{"expired records", func(r *incidentRun) { r.loseRecords(false) }, true},
+	{"deleted topic", func(r *incidentRun) { r.loseRecords(true) }, true},
+	{"lock", (*incidentRun).lockCopy, false},
+	{"read-only target", (*incidentRun).refuseWrites, false},
+	{"rotated password", (*incidentRun).rotatePassword, false},
+	{"edit", (*incidentRun).edit, false},
+}
+
+var onlyIncidents = flag.String("pipelinetest.incidents", "", "run only these incidents, separated by commas")
+
+// TestRandomIncidents runs random statements through a series of incidents. After each, the
+// pipeline must recover, and ask a person only about a real loss. As soon as it says that it has
+// caught up, its copies must be equal, and the receiver must have each change.
 func TestRandomIncidents(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	if *minutes == 0 && *onlySeed == 0 {
-		runIncidents(t, "postgres", 1, 5)
+		runIncidents(t, "postgres", 1, 4)
 		return
 	}
 	for kind := range strings.SplitSeq(*sourceList, ",") {
@@ -68,7 +85,7 @@ func TestRandomIncidents(t *testing.T) {
 			end := time.Now().Add(time.Duration(*minutes * float64(time.Minute)))
 			for first := true; first || time.Now().Before(end); first = false {
 				seed := cmp.Or(*onlySeed, 1+rand.Uint64N(1e6))
-				t.Run(fmt.Sprint(seed), func(t *testing.T) { runIncidents(t, kind, seed, len(incidents)) })
+				t.Run(fmt.Sprint(seed), func(t *testing.T) { runIncidents(t, kind, seed, len(drawnIncidents)) })
 			}
 		})
 	}
@@ -82,17 +99,32 @@ func runIncidents(t *testing.T, kind string, seed uint64, count int) {
 				strings.Join(r.script[max(0, len(r.script)-60):], "\n"))
 		}
 	})
-	order := r.Perm(len(incidents))[:count]
+	series := r.drawIncidents(count)
 	r.fill()
-	r.applyFile()
-	r.recover()
-	for _, i := range order {
-		t.Log(incidents[i].name)
-		r.note(incidents[i].name)
-		incidents[i].cause(r)
+	r.loadWhileViewed(func() { r.apply(r.file()) })
+	for _, next := range series {
+		t.Log(next.name)
+		r.note(next.name)
+		r.mayLoseEvents = next.losesEvents
+		next.cause(r)
 		r.runStatements(5)
 		r.recover()
 	}
+}
+
+// drawIncidents returns the constant incidents and count others, in a random order.
+func (r *incidentRun) drawIncidents(count int) []incident {
+	series := slices.Clone(constantIncidents)
+	if *onlyIncidents != "" {
+		count = len(drawnIncidents)
+	}
+	for _, i := range r.Perm(len(drawnIncidents))[:count] {
+		series = append(series, drawnIncidents[i])
+	}
+	r.Shuffle(len(series), func(i, j int) { series[i], series[j] = series[j], series[i] })
+	return slices.DeleteFunc(series, func(i incident) bool {
+		return *onlyIncidents != "" && !slices.Contains(strings.Split(*onlyIncidents, ","), i.name)
+	})
 }
 
 func newIncidentRun(t *testing.T, kind string, seed uint64) *incidentRun {
@@ -105,135 +137,40 @@ func newIncidentRun(t *testing.T, kind string, seed uint64) *incidentRun {
 	f := &fleet.Fleet{Bin: bin, Dir: t.TempDir()}
 	r.tableRun = tableRun{startNodeOf(t, f), r.servers.database, sqlTarget(t, copies)}
 	r.broker, r.workload = f.Args[len(f.Args)-1], &workload{generator: newGenerator(seed, r.servers.database), t: t}
+	r.ledger, r.board, r.history = newLedger(t, r.servers.database), postgresDatabase(t, ""), postgresDatabase(t, "")
+	r.receiver.inbox, r.receiver.url = httpInbox(t)
 	r.setPassword()
 	return r
 }
 
 const targetOption = "cluster_name = 'target'"
 
-func (r *incidentRun) applyFile() {
+func (r *incidentRun) file() string {
 	to := r.tg.url
 	if r.usesAlias {
 		to = r.alias.url()
 	}
+	filtered := func(name, url, tables string) map[string]any {
+		steps := []any{map[string]any{"mapping": statusFilter}}
+		return map[string]any{"name": name, "url": url, "tables": []string{tables}, "steps": steps}
+	}
+	history := filtered("history", r.history.url(), tickets)
+	history["shape"] = "history"
+	targets := []any{
+		map[string]any{"name": "db", "url": to},
+		filtered("board", r.board.url(), tickets), history,
+		filtered("receiver", r.receiver.url, ledgerPrefix+"*"),
+	}
 	text, err := json.Marshal(map[string]any{
-		"pipeline": "copy", "steps": stepsOfFile(r.tg.steps), "targets": []any{map[string]any{"url": to}},
+		"pipeline": "copy", "steps": stepsOfFile(r.tg.steps), "targets": targets,
 		"sources": []any{map[string]any{"url": r.servers.url("${file:" + r.secret + ":password}")}},
 	})
 	check(r.t, err)
-	r.apply(string(text))
+	return string(text)
 }
 
-// recover waits for the pipeline, and compares the copies. It only confirms the repairs that delete much.
-func (r *incidentRun) recover() {
-	r.t.Helper()
-	isUnconfirmed := func(p api.PipelineProblem) bool { return p.Code == string(connectors.CodeRepairUnconfirmed) }
-	r.await("the recovery", func() bool {
-		if slices.ContainsFunc(r.parsedStatus().Problems, isUnconfirmed) {
-			r.note("confirm")
-			_ = r.pipeline("verify", "copy", "--repair").Run() // the wait shows the result
-		}
-		return r.pipeline("wait", "copy", "--timeout", "10s").Run() == nil
-	})
-	r.requireEqual("copy", r.servers.database, r.tg)
-}
-
-// whileDown runs statements and then f, while the node is killed.
-func (r *incidentRun) whileDown(f func()) {
-	r.runStatements(5)
-	r.Kill()
-	r.runStatements(10)
-	f()
-	r.start()
-}
-
-func (r *incidentRun) restoreSource() {
-	restore := r.servers.snapshot()
-	r.runStatements(10)
-	r.recover()
-	restore()
-	r.tables = r.servers.tables(r.t)
-	r.setPassword()
-}
-
-func (r *incidentRun) failOver(losesCommits bool) {
-	if !r.servers.promote() {
-		return
-	}
-	if losesCommits {
-		r.note("these statements are lost")
-		r.runStatements(10)
-		r.recover()
-	}
-	r.note("the address moves")
-	r.servers.moveAddress()
-	r.tables = r.servers.tables(r.t)
-}
-
-func (r *incidentRun) restoreTarget() {
-	restore := testkit.DiskSnapshot(r.t, "postgres", targetOption)
-	r.runStatements(10)
-	r.recover()
-	restore()
-	r.recover() // no new change shows the loss
-}
-
-// loseRecords deletes records that the sink has not read, or their whole topic.
-func (r *incidentRun) loseRecords(wholeTopic bool) {
-	ctx := r.t.Context()
-	p, err := api.NewClient(r.REST).Pipeline(ctx, "copy")
-	check(r.t, err)
-	topic, sink := "millrace."+p.Connectors[0].Name, p.Connectors[len(p.Connectors)-1].Name
-	output(r.t, r.node.command("connector", "stop", sink))
-	r.runStatements(15)
-	admin, err := kafka.NewAdmin(ctx, kafka.Config{Brokers: []string{r.broker}})
-	check(r.t, err)
-	defer admin.Close()
-	ends, err := admin.CommittedEnds(ctx, topic)
-	if check(r.t, err); wholeTopic {
-		check(r.t, admin.DeleteTopic(ctx, topic))
-	} else {
-		check(r.t, admin.DeleteRecords(ctx, topic, map[int32]int64{0: ends[kafka.TopicPartition{Topic: topic}] - 1}))
-	}
-	output(r.t, r.pipeline("resume", "copy"))
-}
-
-func (r *incidentRun) lockCopy() {
-	if len(r.tables) == 0 {
-		return
-	}
-	report, err := r.tg.sql.db.BeginTx(r.t.Context(), nil)
-	check(r.t, err)
-	_, err = report.Exec("LOCK TABLE " + r.tg.sql.quote(pick(r.generator, r.tables...).name))
-	check(r.t, err)
-	r.runStatements(15)
-	time.Sleep(time.Duration(r.IntN(8)) * time.Second)
-	check(r.t, report.Rollback())
-}
-
-func (r *incidentRun) refuseWrites() {
-	for _, mode := range []string{"on", "off"} {
-		execute(r.t, r.admin.db, "ALTER DATABASE "+r.tg.sql.name+" SET default_transaction_read_only="+mode)
-		execute(r.t, r.admin.db, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname='"+r.tg.sql.name+"'")
-		r.runStatements(15)
-	}
-}
-
-func (r *incidentRun) rotatePassword() {
-	r.servers.password = newUserName()
-	r.setPassword()
-	r.servers.proxy.Down()
-	r.servers.proxy.Up()
-}
-
-func (r *incidentRun) setPassword() {
-	r.servers.setPassword()
-	check(r.t, os.WriteFile(r.secret, []byte("password="+r.servers.password), 0o600))
-}
-
-func (r *incidentRun) edit() {
-	r.runStatements(5)
-	r.usesAlias, r.tg.steps = r.IntN(2) == 0, pick(r.generator, []rowStep{addingStep}, []rowStep{filterStep})
-	r.note(r.tg.steps[0].mapping)
-	r.applyFile()
+// runStatements runs random statements, and a round of the ledger.
+func (r *incidentRun) runStatements(count int) {
+	r.workload.runStatements(count)
+	r.ledger.writeRound()
 }

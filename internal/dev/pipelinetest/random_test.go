@@ -241,6 +241,12 @@ func (w *workload) execute(statements string, ddl bool) {
 	}
 	w.script = append(w.script, line.String())
 	if ddl {
-		w.tables = w.source.tables(w.t)
+		w.readTables()
 	}
+}
+
+// readTables gives the generator the source's tables, except those of a ledger.
+func (w *workload) readTables() {
+	isLedger := func(tbl table) bool { return strings.HasPrefix(tbl.name, ledgerPrefix) }
+	w.tables = slices.DeleteFunc(w.source.tables(w.t), isLedger)
 }
