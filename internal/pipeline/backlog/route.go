@@ -8,7 +8,7 @@ type Route struct {
 	// Rereads means that the source can read its rows again.
 	Rereads bool
 	// HasSameRows means that the pipeline still reads the same database, which has not lost its
-	// log.
+	// log. A queue, folder or API may have dropped its records meanwhile, so it never has them.
 	HasSameRows bool
 	// IsBroken means that records on the way are lost already, so a reader may never continue.
 	IsBroken bool

@@ -43,7 +43,7 @@ func (c *Change) Cuts(cluster stored.Cluster) (cuts []Cut) {
 			continue
 		}
 		cut.Route = c.Old.RouteOf(chain)
-		cut.HasSameRows = c.keepsDatabase(chain.Source()) && !c.hasLostLog(cluster, chain.Source())
+		cut.HasSameRows = cut.HasSameRows && c.keepsDatabase(chain.Source()) && !c.hasLostLog(cluster, chain.Source())
 		cut.IsBroken = c.Broken[chain.Sink().Part] || c.Stranded != ""
 		cut.SkipsLoads = cut.Rereads && cut.HasSameRows && !chain.Sink().AsTarget().Events
 		if cut.Need() != backlog.NoNeed {

@@ -23,6 +23,9 @@ func TestCutsOfEdits(t *testing.T) {
 		history     = mirror + ", shape: history"
 		events      = "url: 'kafka:///a'"
 		renamed     = ", name: renamed"
+		folder      = "url: 'file:///in', key: [id]"
+		archive     = mirror + ", config: {delete.enabled: 'false'}"
+		filtered    = mirror + `, steps: [{mapping: 'op != "delete"'}]`
 	)
 	for name, c := range map[string]struct {
 		source, target, nextSource, nextTarget string
@@ -31,6 +34,9 @@ func TestCutsOfEdits(t *testing.T) {
 		"new mirror":             {shop, mirror, shop, mirror + renamed, backlog.NoNeed},
 		"new history":            {shop, history, shop, history + renamed, backlog.EveryChange},
 		"mirror of a webhook":    {hook, mirror, hook, mirror + renamed, backlog.ReadsOnce},
+		"mirror of files":        {folder, mirror, folder, mirror + renamed, backlog.OtherRows},
+		"archive":                {shop, archive, shop, archive + renamed, backlog.EveryChange},
+		"archive by a mapping":   {shop, filtered, shop, filtered + renamed, backlog.EveryChange},
 		"other database":         {shop, mirror, other, mirror, backlog.OtherRows},
 		"removed events":         {shop, events, shop, mirror + renamed, backlog.EveryChange},
 		"table leaves events":    {shop, events, shop, events + ", tables: [b]", backlog.EveryChange},

@@ -38,7 +38,7 @@ func (s *Reviser) findBusyMoves(ctx context.Context, c *Change, emptyTargets []s
 			continue
 		}
 		route := c.Old.RouteOf(chain)
-		route.HasSameRows = !moving[source]
+		route.HasSameRows = route.HasSameRows && !moving[source]
 		search := stored.Search{
 			Chain: chain, Queues: chain, SkipsLoads: route.Rereads && route.HasSameRows,
 			Selects: func(table string) bool { return c.Old.Delivers(target, table) },

@@ -10,10 +10,12 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/pipeline/backlog"
 	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // This file gathers the facts for package backlog.
@@ -158,16 +160,29 @@ func (c Chain) Readers(s backlog.State) (readers []backlog.Reader) {
 	return readers
 }
 
-// RouteOf describes a chain whose source keeps its rows.
+// RouteOf describes a chain whose source keeps its address and its log.
 func (p *Pipeline) RouteOf(c Chain) backlog.Route {
 	can := c.Sink().AsTarget()
 	hasMirrorShape := slices.ContainsFunc(p.Spec.Targets, func(t api.PipelineTarget) bool {
 		return definition.NameOf(t) == c.Sink().Part && (t.Shape == "" || t.Shape == definition.ShapeMirror)
 	})
+	reloads := c.Source().Reloads()
 	return backlog.Route{
-		IsMirror: hasMirrorShape && !can.Events && !can.Log,
-		Rereads:  c.Source().Reloads() != connectors.ReloadsNever, HasSameRows: true,
+		IsMirror: hasMirrorShape && !can.Events && !can.Log && !p.mayKeepDeleted(c),
+		Rereads:  reloads != connectors.ReloadsNever, HasSameRows: reloads == connectors.ReloadsAll,
 	}
+}
+
+// mayKeepDeleted reports whether a chain may be an archive, whose copy keeps rows that no load
+// finds.
+func (p *Pipeline) mayKeepDeleted(c Chain) bool {
+	seesOperation := func(s definition.Step) bool {
+		variables := exprcolumns.Analyze(s.Mapping).Variables
+		return slices.Contains(variables, "op") || slices.Contains(variables, "value")
+	}
+	return contract.SharedLayout(c.Sink().Config).KeepsDeleted ||
+		strings.Contains(c.Source().Config["skipped.operations"], "d") ||
+		slices.ContainsFunc(p.Route(c.Source().Part, c.Sink().Part), seesOperation)
 }
 
 // Gathers reports whether a sink collects files, and so stores its offsets only after minutes.
