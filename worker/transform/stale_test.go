@@ -134,6 +134,13 @@ func place(_ context.Context, c millrace.RowChange) (out []millrace.RowChange, _
 	return out, nil
 }
 
+// keepVersions passes a change, and appends its row to the table versions.
+func keepVersions(_ context.Context, c millrace.RowChange) ([]millrace.RowChange, error) {
+	entry := c
+	entry.Op, entry.Table, entry.Key = millrace.Insert, "versions", []string{"id", "do"}
+	return []millrace.RowChange{c, entry}, nil
+}
+
 // hideKey passes the rows whose column do is yes, and all deletes, under another key.
 func hideKey(_ context.Context, c millrace.RowChange) ([]millrace.RowChange, error) {
 	if c.Op != millrace.Delete && c.Row["do"] != "yes" {
@@ -170,6 +177,10 @@ func TestFunctionLeavesNoStaleRow(t *testing.T) {
 			{"UPDATE", "6 7", "5 6", "delete t 5; update t 6; update t 7"},
 			{"UPDATE", "none", "6 7", "delete t 6; delete t 7"},
 			{"UPDATE", "none", "", "failed: the step changes this table's key"},
+		}},
+		"appended versions": {millrace.Function{OnChange: keepVersions, Deterministic: true}, [][4]string{
+			{"INSERT", "a", "", "insert t 1; insert versions 1,a"},
+			{"UPDATE", "b", "a", "update t 1; insert versions 1,b"},
 		}},
 		"masked key": {millrace.Function{OnChange: hideKey, Deterministic: true}, [][4]string{
 			{"INSERT", "yes", "", "insert t 101"},

@@ -54,7 +54,7 @@ func (a *Answer) Stale() (deletes []Output, _ error) {
 		}
 	}
 	for _, o := range a.Former {
-		if a.ownsFormer(&o) {
+		if a.ownsFormer(&o) && !a.appendsBeside(&o) {
 			add(o)
 		}
 	}
@@ -73,6 +73,13 @@ func (a *Answer) Stale() (deletes []Output, _ error) {
 		}
 	}
 	return deletes, nil
+}
+
+// appendsBeside reports whether the answer adds an entry to the table of a former output. That
+// table then has the row's versions, and the former one stays.
+func (a *Answer) appendsBeside(former *Output) bool {
+	isEntry := func(o Output) bool { return o.Op == Insert && o.Topic == former.Topic && o.Table == former.Table }
+	return former.Table != a.Change.Table.Name && len(a.Outputs) > 1 && slices.ContainsFunc(a.Outputs, isEntry)
 }
 
 // ownsFormer reports whether a former output belongs to the changed row alone. A further row in
