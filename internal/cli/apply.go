@@ -38,7 +38,7 @@ func (s step) subject() string { return cmp.Or(s.Connector, "pipeline "+s.Pipeli
 
 func newApplyCommand(c *client) *cobra.Command {
 	var path string
-	var dry, prune, discards bool
+	var dry, prune, discards, keepSlots bool
 	cmd := &cobra.Command{
 		Use: "apply -f DIR|FILE", Short: "Make pipelines and connectors match files",
 		Args: func(_ *cobra.Command, args []string) error {
@@ -59,13 +59,15 @@ func newApplyCommand(c *client) *cobra.Command {
 			if err := c.show(cmd, steps, func(w io.Writer) { showPlan(w, steps) }); err != nil || dry {
 				return err
 			}
-			return c.carryOut(cmd, steps, discards)
+			return c.carryOut(cmd, steps, api.DiscardWaiting.If(discards), api.KeepSlots.If(keepSlots))
 		},
 	}
 	cmd.Flags().StringVarP(&path, "file", "f", "", "Directory with files of pipelines and connectors, or one file.")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "Only validate, and show what would change.")
 	cmd.Flags().BoolVar(&prune, "prune", false, "Delete pipelines and connectors that have no file in the directory.")
 	addDiscardFlag(cmd, &discards)
+	cmd.Flags().BoolVar(&keepSlots, "keep-slots", false,
+		"With --prune, keep the slots and publications of deleted pipelines.")
 	_ = cmd.MarkFlagRequired("file")
 	return cmd
 }
@@ -244,7 +246,7 @@ func showPlan(w io.Writer, steps []step) {
 
 // carryOut does what the plan says and tells each step on the error output. It goes on after a failure: the others do not depend on it,
 // and a second run does what is left.
-func (c *client) carryOut(cmd *cobra.Command, steps []step, discards bool) error {
+func (c *client) carryOut(cmd *cobra.Command, steps []step, onPut, onDelete api.PipelineOption) error {
 	var failed []error
 	for _, s := range steps {
 		var err error
@@ -252,7 +254,7 @@ func (c *client) carryOut(cmd *cobra.Command, steps []step, discards bool) error
 		case s.Action == "unchanged":
 			continue
 		case s.Pipeline != "":
-			err = c.applyPipeline(cmd, s, discards)
+			err = c.applyPipeline(cmd, s, onPut, onDelete)
 		case s.Action == "create":
 			_, err = c.api().CreateIn(cmd.Context(), s.want.state, s.Connector, s.want.config)
 		case s.Action == "change":

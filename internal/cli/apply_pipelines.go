@@ -83,15 +83,15 @@ func (c *client) prunePipelines(ctx context.Context, steps []step, have map[stri
 	return steps, nil
 }
 
-func (c *client) applyPipeline(cmd *cobra.Command, s step, discards bool) error {
+func (c *client) applyPipeline(cmd *cobra.Command, s step, onPut, onDelete api.PipelineOption) error {
 	if s.Action == "delete" {
-		deleted, err := c.api().DeletePipeline(cmd.Context(), s.Pipeline, false)
+		deleted, err := c.api().DeletePipeline(cmd.Context(), s.Pipeline, false, onDelete)
 		if err == nil {
 			showLeftovers(cmd.ErrOrStderr(), deleted.Leftovers)
 		}
 		return err
 	}
-	stored, err := c.api().PutPipeline(cmd.Context(), s.spec, api.DiscardWaiting.If(discards))
+	stored, err := c.api().PutPipeline(cmd.Context(), s.spec, onPut)
 	if err == nil {
 		showLeftovers(cmd.ErrOrStderr(), stored.Leftovers)
 	}

@@ -144,21 +144,26 @@ function Actions(p: { name: string; state: string; deleted: (left: Leftover[]) =
   const put = (action: string) => () => void attempt(() => ask('PUT', pipelinePath(p.name, `/${action}`)))
   const controls = may('controls', p.name)
   const confirmDelete = (): void => {
-    let clean = true
+    let clean = false
+    let keepSlots = false
     question.value = {
       title: t.deleteTitle(p.name),
       text: t.deleteText,
       detail: (
         <p>
           <label>
-            <input type="checkbox" defaultChecked onChange={(e) => (clean = e.currentTarget.checked)} /> {t.clean}
+            <input type="checkbox" onChange={(e) => (clean = e.currentTarget.checked)} /> {t.clean}
+          </label>
+          <br />
+          <label>
+            <input type="checkbox" onChange={(e) => (keepSlots = e.currentTarget.checked)} /> {t.keepSlots}
           </label>
         </p>
       ),
       action: t.delete,
       danger: true,
       run: async () => {
-        const query = clean ? '?clean=true' : '?keep_slots=true'
+        const query = `?clean=${clean}&keep_slots=${keepSlots}`
         const { leftovers } = await ask<{ leftovers: Leftover[] }>('DELETE', pipelinePath(p.name, query))
         p.deleted(leftovers)
       },

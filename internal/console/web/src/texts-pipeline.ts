@@ -292,7 +292,8 @@ export const pipelineEn = {
   delete: 'Delete',
   deleteTitle: (name: string) => `Delete the pipeline ${name}?`,
   deleteText: 'The copied tables stay.',
-  clean: 'Also remove its replication slots, publications and topics',
+  clean: 'Also remove its topics, with the changes that wait in them',
+  keepSlots: 'Keep its replication slots and publications',
   deleted: (name: string) => `The pipeline ${name} is deleted`,
 }
 
@@ -558,6 +559,7 @@ export const pipelineZh: typeof pipelineEn = {
   delete: '删除',
   deleteTitle: (name) => `删除管道 ${name}？`,
   deleteText: '已复制的表会保留。',
-  clean: '同时删除其复制槽、发布和主题',
+  clean: '同时删除其主题及其中待处理的变更',
+  keepSlots: '保留其复制槽和发布',
   deleted: (name) => `管道 ${name} 已删除`,
 }
