@@ -56,17 +56,25 @@ func (s *Planner) Survey(ctx context.Context, in api.SurveyRequest) (*api.Pipeli
 
 // Refusal returns the errors of a plan as one error, or nil if it has none.
 func Refusal(plan *api.PipelinePlan) error {
-	var lines []string
+	var lines, codes []string
 	for _, p := range plan.Problems {
-		if p.Severity == api.SeverityError {
-			lines = append(lines, status.DescribeProblem(p))
+		if p.Severity != api.SeverityError {
+			continue
+		}
+		lines = append(lines, status.DescribeProblem(p))
+		if p.Code != "" && !slices.Contains(codes, p.Code) {
+			codes = append(codes, p.Code)
 		}
 	}
 	if len(lines) == 0 {
 		return nil
 	}
-	return fault.New(fault.Invalid, "The plan of pipeline %s has errors; nothing was changed:\n%s",
-		plan.Name, strings.Join(lines, "\n"))
+	named := ""
+	if len(codes) > 0 { // the reference explains each code
+		named = " (" + strings.Join(codes, ", ") + ")"
+	}
+	return fault.New(fault.Invalid, "The plan of pipeline %s has errors; nothing was changed%s:\n%s",
+		plan.Name, named, strings.Join(lines, "\n"))
 }
 
 // planContext returns the context for calls of connectors.
