@@ -130,6 +130,10 @@ func (tr *tableTracker) noteGone(id tableID) {
 func (tr *tableTracker) noteRenamed(c *tableChange) {
 	replaces := tr.dropped.take(c.id)
 	tr.listed[c.id] = true
+	isUnseen := c.rebuilt || !c.swap && !tr.set.filter.table(c.old)
+	if tr.set.TableEvents && isUnseen && !setAside(c.old.name, c.id.name) { // targets of events must learn of its rows
+		tr.snap.Leftovers(c.id, "has got the rows of table "+c.old.String())
+	}
 	switch {
 	case tr.set.TableEvents && !c.swap:
 		tr.reread(c.id, "was renamed from "+c.old.String())

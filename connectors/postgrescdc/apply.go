@@ -190,11 +190,14 @@ func (s *stream) applyChange(c *tableChange, expected bool) {
 	// The copies are empty if the stream has left out all changes, because a snapshot will contain them.
 	withheld := c.kind == tableAltered && len(c.old.Key) == 0 && !expected && s.snap.Withholds(c.id)
 	empty := withheld || s.snap.Dropping(c.id)
-	if c.leftovers && !empty {
+	reloads := s.set.TableEvents && s.set.ReadsNew() && c.now.readable && !expected
+	// The reload also removes the rows under converted keys, and no change was missed for those.
+	isConversion := reloads && c.kind == tableAltered && !c.hasOtherRows
+	if c.leftovers && !empty && !isConversion {
 		s.snap.Leftovers(c.id, c.cause)
 	}
 	switch {
-	case s.set.TableEvents && s.set.ReadsNew() && c.now.readable && !expected: // a reload replaces any earlier rows
+	case reloads: // a reload replaces any earlier rows
 		s.snap.Reload(c.id, c.cause)
 	case empty:
 		s.epochs[c.id]++

@@ -33,6 +33,8 @@ type tableChange struct {
 	cause string
 	// leftovers means that the log may lack deletes, which a snapshot does not make up for.
 	leftovers bool
+	// hasOtherRows is leftovers for the causes other than changed columns.
+	hasOtherRows bool
 	// unlocked means that the change took no exclusive lock. Transactions from before it may still run.
 	unlocked bool
 	// delivered means that the log had changes under the name of a created table.
@@ -224,6 +226,7 @@ func (c *tableChange) redefined() bool {
 
 // compareColumns finds columns whose existing values differ from the same-named columns of copies.
 func (c *tableChange) compareColumns() {
+	c.hasOtherRows = c.leftovers
 	rewritten := c.rewritten()
 	for _, col := range c.now.Columns {
 		if col.Hidden {

@@ -34,13 +34,19 @@ func (s *stream) noteNewTables(v *survey, wasSelected func(tableID) bool) {
 	for oid, t := range v.tables {
 		// The OIDs alone would miss a table whose transaction has committed after that of a later
 		// one.
-		_, existed := s.lastNames[oid]
+		former, existed := s.lastNames[oid]
 		if s.lastNames == nil {
 			existed = oid <= s.known.Newest
+		} else if existed && !wasSelected(former) && s.known.byName[t.id()] == nil {
+			existed = false // for the targets, a table that moves in from outside is new too
 		}
 		isInLog := t.published && !t.polled || s.known.byOID[oid] != nil
 		if !existed && !isInLog && s.set.feedsEvents(t.id()) && wasSelected(t.id()) {
 			s.known.watch(oid).IsNew = true
+		}
+		if !existed && isInLog && !t.native && s.known.byOID[oid] == nil && s.known.byName[t.id()] == nil &&
+			!s.known.isNew(oid) && s.set.feedsEvents(t.id()) && wasSelected(t.id()) {
+			s.known.watch(oid).Missed = "was created, and may have got rows before it was published"
 		}
 		if s.known.isNew(oid) {
 			s.newTables.Store(oid, true)

@@ -94,7 +94,8 @@ func TestReloadInventsNoSums(t *testing.T) {
 		targets: [{url: %q, tables: [totals]}]}`, source.url(), url))
 	r.wait("copy")
 	r.loseLog("DELETE FROM orders WHERE part = 1")
-	r.awaitStatus("copy", "copy: streaming", "table public.totals", "The target has got no changes for that")
+	r.awaitStatus("copy", "copy: degraded", "table public.totals", "The target has got no changes for that")
+	r.acceptMissed()
 	r.wait("copy")
 	if got := events.all(); len(got) > 0 {
 		t.Errorf("the reload has sent %q", got)

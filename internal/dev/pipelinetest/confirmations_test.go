@@ -110,7 +110,7 @@ func TestOlderDumpAsks(t *testing.T) {
 	const content = "SELECT (SELECT count(*) FROM orders), row_count FROM totals"
 	requireTexts(t, "unanswered", r.tg.sql.texts(t, content), "200 200")
 	r.answer("keep")
-	r.wait("copy")
+	r.acceptMissed()
 	check(t, r.checkMetrics(`missed_events_total{pipeline="copy",target="events"} 1`))
 	requireTexts(t, "answered", r.tg.sql.texts(t, content), "200 200")
 	r.awaitStatus("copy", "before its comparison")

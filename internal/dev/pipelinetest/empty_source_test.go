@@ -182,7 +182,7 @@ func (r emptySourceRun) loseAllTables() {
 	r.requireCounts(n, n, n, n, n)
 	r.answer("keep", "kept")
 	r.answer("confirm", "plain", "orders", "users")
-	r.wait("copy")
+	r.acceptMissed()
 	r.requireCounts(0, n, 0, 0, 0)
 	r.insertEverywhere(n)
 	r.wait("copy")
@@ -196,7 +196,7 @@ func (r emptySourceRun) loseJoinedTable() {
 	r.awaitQuestions("orders", "users")
 	r.requireCounts(n, n, n, n, n)
 	r.answer("confirm")
-	r.wait("copy")
+	r.acceptMissed()
 	r.requireCounts(n, n, n, 0, 0)
 }
 
@@ -207,7 +207,7 @@ func (r emptySourceRun) keepBehindJoin() {
 	r.awaitQuestions("orders", "users")
 	r.answer("keep", "orders")
 	r.answer("confirm", "users")
-	r.wait("copy")
+	r.acceptMissed()
 	r.insertEverywhere(n)
 	r.wait("copy")
 	r.requireCounts(n+1, n+1, n+1, 1, n+1)

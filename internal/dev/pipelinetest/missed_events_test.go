@@ -24,6 +24,17 @@ func takeChanges(t *testing.T, endpoint *inbox, taken *int) (changes []string) {
 	return slices.Compact(slices.Sorted(slices.Values(changes)))
 }
 
+// acceptMissed answers the targets of events until the pipeline has caught up. One loss can ask for
+// its tables at different times.
+func (r tableRun) acceptMissed() {
+	r.t.Helper()
+	r.awaitStatus("copy", "millrace pipeline missed")
+	r.await("the pipeline to catch up", func() bool {
+		_ = r.pipeline("missed", "accept", "copy").Run() // it fails while no target asks
+		return r.pipeline("wait", "copy", "--timeout", "20s").Run() == nil
+	})
+}
+
 // TestMissedEvents loses a part of the log. Two endpoints must ask, also after a kill, and each
 // gets only the rows of its own answer.
 func TestMissedEvents(t *testing.T) {
@@ -105,6 +116,35 @@ func TestNewCascadeAsksOnlyAfterALoss(t *testing.T) {
 	r.write("ALTER TABLE c ADD "+cascade, "DELETE FROM a WHERE id = 2")
 	r.command("resume", "copy")
 	r.awaitStatus("copy", "copy: degraded", "millrace pipeline missed send copy")
+}
+
+// TestTableMovesIn changes the type of a key, which loses no change. Then a table with rows enters
+// the captured schema. PostgreSQL sends these rows, and on MariaDB the target asks.
+func TestTableMovesIn(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	for kind, widen := range map[string]string{"postgres": "ALTER id TYPE bigint", "mariadb": "MODIFY id bigint"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			r := tableRun{node: startNode(t), source: sourceServer(t, kind)(t)}
+			r.write("CREATE TABLE t (id int PRIMARY KEY)", "INSERT INTO t VALUES (1)",
+				"CREATE TABLE staged (id int PRIMARY KEY)", "INSERT INTO staged VALUES (7)")
+			hook, hookURL := httpInbox(t)
+			r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: "%s"}], exclude: [staged],
+				targets: [{url: "%s/in"}]}`, r.source.url(), hookURL))
+			r.wait("copy")
+			r.write("ALTER TABLE t " + widen)
+			r.wait("copy")
+			r.write("ALTER TABLE staged RENAME TO x")
+			if kind == "mariadb" {
+				r.awaitStatus("copy", "copy: degraded", "has got the rows of table")
+				r.command("missed", "send", "copy")
+			}
+			r.wait("copy")
+			var taken int
+			requireTexts(t, "the events", takeChanges(t, hook, &taken), "x INSERT 7")
+		})
+	}
 }
 
 // TestReloadKeepsASkippedRow skips a row of a reload at a failed step. The source still has that

@@ -248,7 +248,7 @@ var pipelineShards = []suite{
 				TestRestoredTarget TestEmptiedSQLCopy TestRestoredTargetWithoutRepairs TestInterruptedChanges
 				TestCopyRecoversWhenItsTriggerIsDropped TestTablesHaveOneOwner TestSinkWithItsStateObeysTheRecord
 				TestCopyEmptiedDuringFirstComparison TestMissedEvents TestReloadKeepsASkippedRow
-				TestNewCascadeAsksOnlyAfterALoss`,
+				TestNewCascadeAsksOnlyAfterALoss TestTableMovesIn`,
 		},
 	},
 	{

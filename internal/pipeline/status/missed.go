@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/stored"
@@ -94,6 +96,12 @@ func describeReplacement(tables []MissedTable) string {
 // missedReports returns the control.TableFacts.MissedReports of a sink's tables.
 func (o Observation) missedReports(sink stored.Member) map[string]string {
 	reports := map[string]string{}
+	takesReloads := func(t api.PipelineTarget) bool {
+		return definition.NameOf(t) == sink.Part && slices.Contains(t.Origins, tableevent.OriginReload)
+	}
+	if slices.ContainsFunc(o.Spec.Targets, takesReloads) { // it has got the rows that an answer would send
+		return reports
+	}
 	for _, p := range o.Reports[sink.Name].Problems {
 		if p.Code == connectors.CodeChangesMissed && !p.ByLeader {
 			line := strings.TrimSuffix(strings.ReplaceAll(p.Message, "\n", " "), ".")
