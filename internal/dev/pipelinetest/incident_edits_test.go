@@ -14,11 +14,28 @@ func (r *incidentRun) edit() {
 	r.runStatements(5)
 	r.usesAlias, r.tg.steps = r.IntN(2) == 0, pick(r.generator, []rowStep{addingStep}, []rowStep{filterStep})
 	r.note(r.tg.steps[0].mapping)
-	if _, err := r.applyAnswer(r.file()); err != nil && len(r.parsedStatus().SavedRows) > 0 {
-		r.note("saved rows allow only a filter") // another mapping may be a mask
-		r.tg.steps = []rowStep{filterStep}
-	}
-	r.apply(r.file())
+	r.await("the edit", func() bool {
+		r.discardSavedRows()
+		out, err := r.applyAnswer(r.file())
+		if err != nil && len(r.parsedStatus().SavedRows) == 0 { // a reload may have saved further rows
+			r.t.Fatalf("the edit fails: %v\n%s", err, out)
+		}
+		return err == nil
+	})
+}
+
+// discardSavedRows prepares an edit: the plan refuses a new mapping for a table with saved rows.
+func (r *incidentRun) discardSavedRows() {
+	r.await("the end of the saved rows", func() bool {
+		incidents := map[string]bool{}
+		for _, saved := range r.parsedStatus().SavedRows {
+			incidents[saved.Incident] = true
+		}
+		for id := range incidents {
+			_ = r.pipeline("undo", "copy", "--incident", id, "--discard").Run() // the status shows the result
+		}
+		return len(incidents) == 0
+	})
 }
 
 func (r *incidentRun) reloadWhileViewed() {
@@ -47,6 +64,7 @@ func (r *incidentRun) addTable() {
 
 // editInOutage adds or removes a shared filter while the receiver and the history are down.
 func (r *incidentRun) editInOutage() {
+	r.discardSavedRows()
 	r.duringOutage(r.history.shutOut(r.t), func() {
 		before := r.tg.steps
 		r.tg.steps = []rowStep{filterStep}
@@ -75,7 +93,7 @@ func (r *incidentRun) reloadInOutage() {
 func (r *incidentRun) duringOutage(end, request func()) {
 	r.receiver.setDown(true)
 	first := len(r.ledger.committed)
-	r.runStatements(5)
+	r.ledger.writeRound() // a random statement could save rows, and so prevent an edit
 	last := r.ledger.insert(tickets, r.ledger.next())
 	r.awaitInKafka("copy", "status="+last.status)
 	request()
