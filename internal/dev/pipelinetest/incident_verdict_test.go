@@ -20,7 +20,7 @@ type receiverAccount struct {
 }
 
 // recover waits for the pipeline, and judges all targets. It only confirms the repairs that delete
-// much, and answers for the events that the log or Kafka has lost.
+// much, and answers for the events and drops that the log or Kafka has lost.
 func (r *incidentRun) recover() {
 	r.t.Helper()
 	var answer string
@@ -42,6 +42,12 @@ func (r *incidentRun) recover() {
 			answer = "reload"
 			r.note(answer)
 			_ = r.pipeline("reload", "copy").Run() // as above
+		}
+		for _, p := range status.Problems {
+			if p.Code == string(connectors.CodeTableNotCaptured) && r.mayLoseEvents {
+				r.note("confirm the drop of " + p.Table)
+				_ = r.pipeline("table", "reload", "copy", p.Table).Run() // as above
+			}
 		}
 		return r.pipeline("wait", "copy", "--timeout", "10s").Run() == nil
 	})
