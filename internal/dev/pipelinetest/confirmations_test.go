@@ -109,10 +109,11 @@ func TestOlderDumpAsks(t *testing.T) {
 	r.awaitQuestions("orders", "totals", "notes")
 	const content = "SELECT (SELECT count(*) FROM orders), row_count FROM totals"
 	requireTexts(t, "unanswered", r.tg.sql.texts(t, content), "200 200")
-	r.answer("keep")
+	r.answer("keep", "notes")
+	r.answer("confirm", "orders", "totals")
 	r.acceptMissed()
 	check(t, r.checkMetrics(`missed_events_total{pipeline="copy",target="events"} 1`))
-	requireTexts(t, "answered", r.tg.sql.texts(t, content), "200 200")
+	requireTexts(t, "answered", r.tg.sql.texts(t, content), "50 50")
 	r.awaitStatus("copy", "before its comparison")
 	backup := regexp.MustCompile(`notes__old_\w+`).FindString(string(r.status()))
 	requireTexts(t, "without a key", r.tg.sql.texts(t, "SELECT count(*) FROM "+backup), "200")

@@ -139,7 +139,8 @@ func (r emptySourceRun) awaitQuestions(tables ...string) {
 
 func countQuestions(problems []api.PipelineProblem, table string) (n int) {
 	for _, p := range problems {
-		offersBoth := strings.Contains(p.Fix, "pipeline confirm copy") && strings.Contains(p.Fix, "pipeline keep copy")
+		explainsKeep := strings.Contains(p.Fix, "pipeline keep copy") || strings.Contains(p.Fix, "A sum cannot include")
+		offersBoth := strings.Contains(p.Fix, "pipeline confirm copy") && explainsKeep
 		if p.Code == string(connectors.CodeRepairUnconfirmed) && p.Table == table && offersBoth {
 			n++
 		}

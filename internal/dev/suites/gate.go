@@ -34,7 +34,9 @@ var gate = []suite{
 				TestRenamesDoNotDefeatMasks TestManual`,
 			pipelinetest: `
 				TestEditsKeepEvents/postgres TestSlowStep/postgres TestFailingSteps
-				TestUndo/one-target TestEmptySourceKeepsCopies/one-target TestRepairsAsk TestShortDeliveryAsks
+				TestEditsDeliverFirst TestMissedEvents/postgres TestBusyLoad/mariadb TestFunctionLeavesNoStaleRows
+				TestUndo/newer TestUndo/one-target
+				TestEmptySourceKeepsCopies/one-target TestRepairsAsk TestShortDeliveryAsks
 				TestFilteredCopiesOfDeliveriesAsk TestCopiesBehindFunctionsAndSumsAsk
 				TestTablesHaveOneOwner/postgres TestCutoverClosesTheTarget/postgres TestRestoredCluster
 				TestRenamedFieldStaysMasked TestMaskOutlastsRenamedDelivery TestReplay

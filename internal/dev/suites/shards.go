@@ -322,7 +322,7 @@ var pipelineShards = []suite{
 		tests: selection{pipelinetest: `
 			TestEventTargets TestPluginAndKafkaTargets TestNotifications
 			TestFromFailureToFix TestLargeReloadWaitsForConfirmation TestStatusCountsRepeatedCalls TestTargetFormat
-			TestProtectedKeys TestFunctionLeavesNoStaleRows TestUnknownOldValueIsNoChange
+			TestProtectedKeys TestUnknownOldValueIsNoChange
 			TestReportsOfSeveralTargets TestRemovedReportsArrive TestTraceAfterEdits TestFormatOfFunctionTargets
 			TestShadowWritesNoReports TestMySQLStatementsKeepReloadWaiting
 			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
@@ -335,7 +335,7 @@ var pipelineShards = []suite{
 	{
 		name: "undelivered", subject: "changes that wait in Kafka, and the removal of pipelines",
 		tests: selection{pipelinetest: `
-			TestRemovalFreesTheSource TestRestoredSourceKeepsTheBacklog TestEditsDeliverFirst
+			TestRemovalFreesTheSource TestRestoredSourceKeepsTheBacklog
 			TestWebhookWaitsAtItsLimit TestReloadPassesAWaitingSource TestOnlyMillraceTrimsItsTopics
 			TestSourceWaitsForUnlimitedRetention`},
 	},
