@@ -145,6 +145,7 @@ func TestEditsDeliverFirst(t *testing.T) {
 
 	output(t, n.pipeline("pause", "p"))
 	n.awaitStatus("p", "p: paused")
+	n.prints("The source is paused", "table", "remove", "p", "b")
 	output(t, n.pipeline("reload", "p")) // nothing waits
 	output(t, n.pipeline("resume", "p"))
 	n.wait("p")

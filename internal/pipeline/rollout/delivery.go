@@ -67,6 +67,9 @@ func (d *delivery) check(ctx context.Context, isLate bool) error {
 		if err != nil {
 			return unreadBacklog(err)
 		}
+		if waiting == nil && cut.IsPartial && cut.Source().State == stored.Paused && d.change.Refuses(cut) {
+			return refuseUnread(cut)
+		}
 		if waiting == nil {
 			continue
 		}
@@ -102,6 +105,13 @@ func (d *delivery) flush(ctx context.Context, sinks []string) {
 
 func unreadBacklog(err error) error {
 	return fault.New(fault.Unavailable, "Nothing was changed: cannot check for undelivered changes: %v", err)
+}
+
+// refuseUnread refuses to remove a table from a paused source, whose log may have changes of it.
+func refuseUnread(cut revision.Cut) error {
+	return fault.New(fault.Conflict, "Nothing was changed. The source is paused, so its log may have changes of a "+
+		"table that this request removes. The target %q needs them because %s. Repeat the request when the pipeline "+
+		"runs and has caught up. To give them up, repeat it with --discard-waiting", cut.Sink().Part, cut.Need())
 }
 
 func refuseCut(c *revision.Change, cut revision.Cut, waiting *stored.Waiting) error {
