@@ -147,6 +147,8 @@ steps:
 	if err := os.WriteFile(filepath.Join(dir, "shop.yaml"), []byte(text), 0o600); err != nil {
 		u.t.Fatal(err)
 	}
+	u.isRefused("apply -f "+dir, "may hide values of table eu.orders") // its reload has saved a row
+	u.runs("pipeline undo shop eu.orders --discard")
 	u.runs("apply --prune -f "+dir, "loads into target: eu.orders, public.orders, public.totals", "0 to delete")
 	u.finds("orders", "a12,b12")
 	u.finds("europe_orders", "y2")

@@ -26,6 +26,22 @@ func canalChange(t *testing.T, op, row, old string) *change.Change {
 	return &m.Changes[0]
 }
 
+func TestUnknownOldValueDecidesNothing(t *testing.T) {
+	for text, op := range map[string]string{
+		`row.state == "paid" && before.state != "paid"`: "UPDATE", `before.state == null`: "UPDATE",
+		`row.total == null`: "DELETE",
+	} {
+		when, err := mapping.CompileWhen(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := Selects(t.Context(), when, canalChange(t, op, `{"id":"1","state":"paid"}`, "null"))
+		if err == nil {
+			t.Errorf("%s gives %t without the old values", text, got)
+		}
+	}
+}
+
 func TestSelects(t *testing.T) {
 	const paid, becomesPaid = `{"id":"1","state":"paid"}`, `row.state == "paid" && before.state != "paid"`
 	for _, c := range []struct {
@@ -37,11 +53,8 @@ func TestSelects(t *testing.T) {
 		{"an insert has no old values", `before.state == null`, "INSERT", "null", true},
 		{"a change to the value", becomesPaid, "UPDATE", `[{"state":"new"}]`, true},
 		{"a change from another value", `before.state == "sent"`, "UPDATE", `[{"state":"new"}]`, false},
-		{"an unknown old value may have differed", becomesPaid, "UPDATE", "null", true},
-		{"an unknown old value is not NULL", `before.state == null`, "UPDATE", "null", false},
 		{"the key is known without old values", `before.id == 1`, "UPDATE", "null", true},
 		{"a delete shows its last row", `row.state == "paid" && before.state == "paid"`, "DELETE", "null", true},
-		{"a delete has NULL in a column that it lacks", `row.total == null`, "DELETE", "null", true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			when, err := mapping.CompileWhen(c.when)

@@ -34,7 +34,7 @@ func TestConfirmedReloadLimitsJoinedTables(t *testing.T) {
 	t.Parallel()
 	task := control.Task{ID: control.ID{Source: "source", Target: "copy", Table: "public.totals"}}
 	task.Order.ID, task.Connectors.Sink = 7, "sink"
-	got := requestsOf(fixture.Expand(t, fixture.Parse(t, fmt.Sprintf(joinedSpec, ""))), []control.Task{task})
+	got := requestsOf(fixture.Expand(t, fixture.Parse(t, fmt.Sprintf(joinedSpec, ""))), []control.Task{task}, nil)
 	want := []connectors.ReloadRequest{
 		{ID: 7, For: "sink", Tables: definition.AnyOf("users"), Removal: connectors.RemoveFew},
 		{ID: 7, For: "sink", Tables: definition.AnyOf("public.orders")},

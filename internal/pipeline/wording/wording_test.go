@@ -49,6 +49,7 @@ var outsidePipelines = []string{
 	"needs table.events.enabled=true.", "the signal orders needs", "the signal sync needs",
 	"table.events.enabled=true there",
 	"table.events.enabled=true in ", "(with table.events.enabled=true", "has table.events.enabled=true",
+	"the binlog has no events for that", " and set table.events.enabled=true",
 	"table.events.enabled=true needs", "set connector.class", "topics.regex", "reload.requests: ", "paused.tables",
 	"topic.regex", "stream.topic keeps the order", "Set either audit.path", "with state runs as one task",
 	"the URL contains a login", "must not contain the login", "put the login into", "(tasks.max)",

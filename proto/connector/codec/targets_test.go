@@ -31,6 +31,7 @@ func TestEveryTableField(t *testing.T) {
 		// Only the pipeline's own plan reads these.
 		s := &want.Surveyed
 		s.PartialOldRows, s.OldRowsFix, s.Unsampled, s.NoReload = false, "", false, false
+		s.Unlogged, s.UnloggedFix = "", ""
 		for i := range want.Plan.Findings {
 			want.Plan.Findings[i].Source = ""     // only the worker sets it
 			want.Plan.Findings[i].Routine = false // only notes have it
