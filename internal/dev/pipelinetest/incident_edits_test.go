@@ -14,14 +14,20 @@ func (r *incidentRun) edit() {
 	r.runStatements(5)
 	r.usesAlias, r.tg.steps = r.IntN(2) == 0, pick(r.generator, []rowStep{addingStep}, []rowStep{filterStep})
 	r.note(r.tg.steps[0].mapping)
-	r.await("the edit", func() bool {
+	if out, err := r.requestEdit(); err != nil {
+		r.t.Fatalf("the edit fails: %v\n%s", err, out)
+	}
+}
+
+// requestEdit applies the file, until saved rows are no obstacle. A copy can save further ones
+// after a wait has ended.
+func (r *incidentRun) requestEdit() (out string, err error) {
+	r.await("an answer to the edit", func() bool {
 		r.discardSavedRows()
-		out, err := r.applyAnswer(r.file())
-		if err != nil && len(r.parsedStatus().SavedRows) == 0 { // a reload may have saved further rows
-			r.t.Fatalf("the edit fails: %v\n%s", err, out)
-		}
-		return err == nil
+		out, err = r.applyAnswer(r.file())
+		return err == nil || len(r.parsedStatus().SavedRows) == 0
 	})
+	return out, err
 }
 
 // discardSavedRows prepares an edit: the plan refuses a new mapping for a table with saved rows.
@@ -64,14 +70,14 @@ func (r *incidentRun) addTable() {
 
 // editInOutage adds or removes a shared filter while the receiver and the history are down.
 func (r *incidentRun) editInOutage() {
-	r.discardSavedRows()
+	r.discardSavedRows() // the history cannot drop them later
 	r.duringOutage(r.history.shutOut(r.t), func() {
 		before := r.tg.steps
 		r.tg.steps = []rowStep{filterStep}
 		if len(before) > 0 && before[0].mapping == filterStep.mapping {
 			r.tg.steps = nil
 		}
-		if r.isRefused(r.applyAnswer(r.file())) {
+		if r.isRefused(r.requestEdit()) {
 			r.tg.steps = before
 		}
 	})
@@ -93,7 +99,7 @@ func (r *incidentRun) reloadInOutage() {
 func (r *incidentRun) duringOutage(end, request func()) {
 	r.receiver.setDown(true)
 	first := len(r.ledger.committed)
-	r.ledger.writeRound() // a random statement could save rows, and so prevent an edit
+	r.ledger.writeRound()
 	last := r.ledger.insert(tickets, r.ledger.next())
 	r.awaitInKafka("copy", "status="+last.status)
 	request()
