@@ -30,7 +30,7 @@ func (r *incidentRun) requestEdit() (out string, err error) {
 	return out, err
 }
 
-// discardSavedRows prepares an edit: the plan refuses a new mapping for a table with saved rows.
+// discardSavedRows prepares an edit: the plan refuses a new mask for a table with saved rows.
 func (r *incidentRun) discardSavedRows() {
 	r.await("the end of the saved rows", func() bool {
 		incidents := map[string]bool{}

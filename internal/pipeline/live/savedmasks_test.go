@@ -16,6 +16,7 @@ func TestEditsThatHideSavedValues(t *testing.T) {
 	masking := func(table string) api.PipelineSpec {
 		return api.PipelineSpec{Steps: []api.PipelineStep{{Mapping: `row.change("email", "")`, Tables: []string{table}}}}
 	}
+	mapping := func(text string) api.PipelineSpec { return api.PipelineSpec{Steps: []api.PipelineStep{{Mapping: text}}} }
 	for _, c := range []struct {
 		name          string
 		before, after api.PipelineSpec
@@ -28,6 +29,8 @@ func TestEditsThatHideSavedValues(t *testing.T) {
 		{name: "longer list", before: approving("id"), after: approving("id", "email"), columns: "id"},
 		{name: "shorter list", before: approving("id", "email"), after: approving("id"), columns: "id,email", want: true},
 		{name: "new mask", after: masking("orders"), columns: "id,email", want: true},
+		{name: "filter", after: mapping(`row.id > 5`), columns: "id,email"},
+		{name: "replaced column", after: mapping(`row.with("email", 1)`), columns: "id,email", want: true},
 		{name: "same mask", before: masking("orders"), after: masking("orders"), columns: "id,email"},
 		{name: "mask of another table", after: masking("users"), columns: "id,email"},
 	} {

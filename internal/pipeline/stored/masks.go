@@ -67,11 +67,13 @@ func (m MaskStep) IsFirstList(before []MaskStep) bool {
 	return m.Approved != nil && !slices.ContainsFunc(before, func(old MaskStep) bool { return old.ID == m.ID })
 }
 
-// mayHide is false for a step that only adds columns.
+// mayHide is false for a join, a sum and a filter, which leave the values of their rows alone.
 func mayHide(s definition.Step) bool {
 	if s.Mapping == "" {
 		return !s.IsOperator()
 	}
-	changed, known := exprcolumns.Analyze(s.Mapping).Changed()
+	usage := exprcolumns.Analyze(s.Mapping)
+	usage.Drops = false
+	changed, known := usage.Changed()
 	return !known || len(changed) > 0
 }
