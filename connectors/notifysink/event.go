@@ -94,7 +94,7 @@ const (
 	changedHeader     = "millrace.changed"
 	transactionHeader = "millrace.transaction"
 	contextHeader     = "millrace.context"
-	truncationHeader = "millrace.truncation"
+	truncationHeader  = "millrace.truncation"
 )
 
 func (e *event) readHeaders(headers []record.Header) (mark oldValueMark) {

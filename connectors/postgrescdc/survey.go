@@ -109,7 +109,8 @@ func (s *settings) survey(ctx context.Context, c *conn, known map[uint32]bool) (
 		}
 	}
 	if len(s.eventTables) > 0 {
-		if v.changes, err = c.changeCounts(ctx, slices.Collect(maps.Keys(v.tables))...); err != nil {
+		v.changes, err = c.changeCounts(ctx, slices.Collect(maps.Keys(v.tables))...)
+		if err != nil {
 			return nil, err
 		}
 	}

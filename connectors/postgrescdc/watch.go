@@ -232,7 +232,8 @@ func (s *tableWatcher) takeSurvey(ctx context.Context, c *conn) (*survey, error)
 	}
 	// The log must have the inserts of a table before a poll has it read.
 	if v.complete() {
-		if v.inserts, err = s.set.publishInserts(ctx, c, v.info); err != nil {
+		v.inserts, err = s.set.publishInserts(ctx, c, v.info)
+		if err != nil {
 			return nil, fmt.Errorf("publication %s: %w", s.set.insertPublication(), err)
 		}
 	}

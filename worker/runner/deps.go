@@ -73,7 +73,7 @@ type Settings struct {
 	// package config. Tables is nil for all.
 	Tables                    *regexp.Regexp
 	Late, Events, Truncations bool
-	TruncationsUnhandled bool
+	TruncationsUnhandled      bool
 	ParkSecret                string
 	ParkSteps                 []string
 	// Contracts and Protect are the JSON in config.StreamContracts and config.StreamProtect.

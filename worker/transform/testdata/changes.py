@@ -30,7 +30,8 @@ async def handle(change: RowChange) -> RowChange | Ignore | None:
     elif change.table == "origins":
         seconds = int(change.commit_time.timestamp()) if change.commit_time else 0
         snapshot = str(change.snapshot).lower()
-        row["do"] = f"{change.origin} {snapshot} {change.transaction} {seconds} {','.join(change.unknown or change.changed)}"
+        columns = ",".join(change.unknown or change.changed)
+        row["do"] = f"{change.origin} {snapshot} {change.transaction} {seconds} {columns}"
     elif change.table == "filtered":
         if row["do"] == "list":
             list(change.changed)

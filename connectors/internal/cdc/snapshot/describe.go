@@ -130,7 +130,8 @@ func (n *tableDescriber[K, P]) describe(id K, d *Description, force bool) {
 		// A connector that had no table events before has not followed the cascades of a loaded
 		// table.
 		wasUntold := !known && !a.inPipeline && !n.at.Events.listed && !n.loads.Reading(id) && a.Options.ReadsNew()
-		if e.Cascades = d.Cascades; known && !continues || wasUntold {
+		e.Cascades = d.Cascades
+		if known && !continues || wasUntold {
 			n.cascades.CascadesChanged(id)
 		}
 		a.told.changed(e)

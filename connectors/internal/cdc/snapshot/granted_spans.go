@@ -58,7 +58,8 @@ func decodeGaps(literal *regexp.Regexp, table string, stored any) (gaps []Gap, e
 		}
 		g.Ticket, _ = fields["ticket"].(string)
 		only, _ := fields["only"].(string)
-		if g.Only, err = base64.StdEncoding.DecodeString(only); err != nil {
+		g.Only, err = base64.StdEncoding.DecodeString(only)
+		if err != nil {
 			return nil, fmt.Errorf("stored offset: %s of table %s is damaged: %w", gapsField, table, err)
 		}
 		if g.Task, err = strconv.Atoi(fmt.Sprint(fields["task"])); err != nil || len(g.Hi) == 0 {

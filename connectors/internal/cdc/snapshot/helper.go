@@ -176,7 +176,8 @@ func (h *Helper[K, P, T]) write(ctx context.Context, j *job, skip []byte) error 
 	b := j.batch
 	if len(skip) > 0 {
 		var leftOut []byte
-		if b.Records, leftOut = splitByKeys(b.Records, skip, false); len(leftOut) > 0 {
+		b.Records, leftOut = splitByKeys(b.Records, skip, false)
+		if len(leftOut) > 0 {
 			h.own.LeftOut[j.id] = leftOut
 		}
 	}
