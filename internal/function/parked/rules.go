@@ -81,7 +81,7 @@ func (s SuspendedRows) String() string {
 func (s SuspendedRows) Finding(pipeline string) connectors.Finding {
 	correct := "Correct the step. If the row is still suspended afterwards, run " // an edit retries it
 	if s.InInput {
-		correct = "Correct the cause before Kafka deletes the changes, then run "
+		correct = "Correct the cause, then run "
 	}
 	return connectors.Finding{
 		Code: connectors.CodeRowsParked, Table: s.Table, Message: s.String(),
