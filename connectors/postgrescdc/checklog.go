@@ -75,8 +75,8 @@ func (*source) RetainedLog(ctx context.Context, config map[string]string) (int64
 }
 
 // MeasureLog returns the details of the slot for a task that has failed.
-func (s *source) MeasureLog(ctx context.Context, config map[string]string) (map[string]string, error) {
-	retained, err := s.RetainedLog(ctx, config)
+func (t *source) MeasureLog(ctx context.Context, config map[string]string) (map[string]string, error) {
+	retained, err := t.RetainedLog(ctx, config)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -128,10 +129,11 @@ func (s *settings) unloggedChanges(v *survey, f *found) (cause, fix string) {
 // whyPolled returns the reason why a table is not published, and the remedy.
 func (f *found) whyPolled() (cause, fix string) {
 	cause = "has no replica identity"
-	fix = "add a primary key, or run ALTER TABLE " + f.id.quoted() + " REPLICA IDENTITY FULL"
-	for _, partition := range f.untold {
-		fix += "; ALTER TABLE " + partition + " REPLICA IDENTITY FULL"
+	var statements []string
+	for _, table := range append([]string{f.id.quoted()}, f.untold...) {
+		statements = append(statements, "ALTER TABLE "+table+" REPLICA IDENTITY FULL")
 	}
+	fix = "add a primary key, or run " + strings.Join(statements, "; ")
 	if f.unlogged {
 		cause, fix = "is unlogged", "run ALTER TABLE "+f.id.quoted()+" SET LOGGED"
 	} else if f.ambiguous || f.key && f.identity == "d" && !f.told {

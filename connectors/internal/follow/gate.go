@@ -234,8 +234,8 @@ func (g *gate) locate(ctx context.Context, r *record.Record) (table string, c *r
 	switch {
 	case err != nil && !isLasting(ctx, err):
 		return "", nil, err
-	case err != nil: // the sink refuses the record too, with the better message
-		return "", nil, nil
+	case err != nil:
+		return "", nil, nil //nolint:nilerr // the sink refuses the record too, with the better message
 	case !g.f.transactional() && g.f.precedesEvent(g.f.stateOf(table, r, c), r): // Row drops it
 		return "", nil, nil
 	}

@@ -57,7 +57,7 @@ func (c *Change) cutOf(chain stored.Chain) (_ Cut, isCut bool) {
 	sink, next := chain.Sink(), c.Next.Member(chain.Sink().Name)
 	isGone := func(m stored.Member) bool { return c.Next.Member(m.Name).Name == "" }
 	gets := func(table string) bool { return c.Old.Delivers(sink.Part, table) }
-	cut := Cut{Search: stored.Search{Chain: chain, Selects: gets, Queues: chain}}
+	cut := Cut{Chain: chain, Selects: gets, Queues: chain}
 	isSevered := slices.ContainsFunc(chain, isGone) || !slices.Contains(next.Inputs(), chain[len(chain)-2].Topic())
 	if isSevered || slices.Contains(c.Switched, sink.Part) {
 		cut.IsMixed = !isSevered

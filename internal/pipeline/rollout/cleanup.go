@@ -147,10 +147,10 @@ func (s topicCleaner) undelivered(ctx context.Context, p *stored.Pipeline) (topi
 		return s.live.TopicsOf(p), nil
 	}
 	for _, chain := range p.Chains() {
-		cut := revision.Cut{Route: p.RouteOf(chain), Search: stored.Search{
-			Chain: chain, Queues: chain,
+		cut := revision.Cut{
+			Route: p.RouteOf(chain), Chain: chain, Queues: chain,
 			Selects: func(table string) bool { return p.Delivers(chain.Sink().Part, table) },
-		}}
+		}
 		if cut.Need() == backlog.NoNeed {
 			continue
 		}
