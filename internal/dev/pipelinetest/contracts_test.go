@@ -161,7 +161,7 @@ func TestHeldTablesContinue(t *testing.T) {
 	r.write("CREATE TABLE users_2 (LIKE users INCLUDING ALL)", "INSERT INTO users_2 SELECT * FROM users WHERE id = 1",
 		"CREATE TABLE backup AS SELECT * FROM users", "CREATE TABLE cities (id int PRIMARY KEY, note text)")
 	r.requireHeld("public.users_2: the table is new and has the columns of public.users", "public.backup")
-	output(t, r.pipeline("table", "remove", "p", "backup"))
+	output(t, r.pipeline("table", "remove", "p", "backup", "--discard-waiting"))
 	r.apply(r.file(fmt.Sprintf("exclude: [backup], steps: ["+mask+", {mapping: '!row.deleted', tables: ['users*']}]",
 		"mail", "'users*'"), "", ""))
 	r.wait("p")
