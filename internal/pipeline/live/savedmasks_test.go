@@ -16,7 +16,9 @@ func TestEditsThatHideSavedValues(t *testing.T) {
 	masking := func(table string) api.PipelineSpec {
 		return api.PipelineSpec{Steps: []api.PipelineStep{{Mapping: `row.change("email", "")`, Tables: []string{table}}}}
 	}
-	mapping := func(text string) api.PipelineSpec { return api.PipelineSpec{Steps: []api.PipelineStep{{Mapping: text}}} }
+	mapping := func(text string) api.PipelineSpec {
+		return api.PipelineSpec{Steps: []api.PipelineStep{{Mapping: text}}}
+	}
 	for _, c := range []struct {
 		name          string
 		before, after api.PipelineSpec
