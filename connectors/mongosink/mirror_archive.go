@@ -234,7 +234,7 @@ func (m *mirror) Restore(ctx context.Context, saved, copyName string) (refused i
 	return int64(len(left)), nil
 }
 
-// replaceFitting writes documents to a collection, and returns those that it refuses.
+// replaceFitting writes documents to a collection, and returns the refused ones.
 func (m *mirror) replaceFitting(ctx context.Context, name string, docs []bson.Raw) (refused []bson.Raw, _ error) {
 	refusals, err := m.send(ctx, m.db.Collection(name), replacementsOf(docs), false)
 	for _, r := range refusals {

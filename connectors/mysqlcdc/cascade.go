@@ -33,7 +33,7 @@ var cascadeKey = configdef.Key{
 		"table.events.enabled.",
 }
 
-// cascadeModeOf returns the value of cascade.mode, or what auto stands for.
+// cascadeModeOf returns the value of cascade.mode, with auto resolved.
 func cascadeModeOf(v configdef.Values) string {
 	switch mode := v.String(cascadeKey.Name); {
 	case mode != cascadeAuto:

@@ -13,7 +13,7 @@ import (
 // Copies get the rows of an unpublished table from its reloads, and would have a logged insert
 // twice. So such an insert is marked for targets of events alone.
 
-// routeChange emits what parseRow has read, for all targets or only for those of events.
+// routeChange emits the change from parseRow, for all targets or only for those of events.
 func (s *stream) routeChange(ctx context.Context, kind byte) error {
 	oid := s.row.relation
 	sh := s.shapes[oid]

@@ -28,7 +28,7 @@ type staleRecords struct {
 	seen map[resultForm]bool
 }
 
-// resultForm is what a result tells of its place without being decoded.
+// resultForm has the facts about a result's place that need no decoding.
 type resultForm struct {
 	from, to  string
 	hasOwnKey bool

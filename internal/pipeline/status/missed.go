@@ -23,7 +23,7 @@ const causeMissed = "The target has missed changes of the table."
 type MissedTable struct {
 	control.ID
 	control.Missed
-	// Replacement is what the table would get now. It can change while IsRepairing.
+	// Replacement describes the rows to send now. It can change while IsRepairing.
 	Replacement control.Replacement
 	IsRepairing bool
 }

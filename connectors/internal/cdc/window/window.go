@@ -19,7 +19,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// Change is what the log has said about one key. It is immutable, so several windows can share it.
+// Change is the logged state of one key. It is immutable, so several windows can share it.
 type Change struct {
 	key   string
 	table *record.Table
