@@ -396,15 +396,13 @@ func (c *changeCall) addOutputs(o *pipe.Outcome, m *kafka.Fetched, p pending, r 
 	if err != nil {
 		return err
 	}
-	// Only a plain filter also tells the targets of events that a row has left.
-	isEvent := c.isMapping && !c.options.Deletes
 	for _, output := range stale {
 		written := len(o.Records)
 		if err := c.addOutput(o, m, p, output); err != nil {
 			return err
 		}
-		if len(o.Records) > written && !isEvent {
-			markStale(&o.Records[len(o.Records)-1])
+		if len(o.Records) > written {
+			c.markRemoval(&o.Records[len(o.Records)-1], p)
 		}
 	}
 	c.noteEffect(m, p, r, stale)

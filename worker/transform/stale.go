@@ -50,6 +50,26 @@ func (c *changeCall) findStale(m *kafka.Fetched, p pending, outputs []change.Out
 	return deletes, nil
 }
 
+// markRemoval tells the targets of events what the delete of a stale row means. Only a plain filter
+// has an event for them, and only if the row has passed it before.
+func (c *changeCall) markRemoval(made *kafka.Message, p pending) {
+	if !c.isMapping || c.options.Deletes {
+		markStale(made)
+		return
+	}
+	if p.old != nil || !c.oldReaders.covers(p.Change) { // attachOld has decided, or nobody asks
+		return
+	}
+	unknown := p.Old().Unknown
+	at := slices.IndexFunc(unknown, c.mayRead)
+	if at < 0 && len(unknown) > 0 { // the filter reads only unchanged values, so it has dropped the old row too
+		markStale(made)
+	} else if at >= 0 {
+		header := kafka.Header{Key: tableevent.UnsureHeader, Value: []byte(unknown[at])}
+		made.Headers = append(slices.Clip(made.Headers), header)
+	}
+}
+
 // markStale keeps the delete of a stale row from the targets of events.
 func markStale(made *kafka.Message) {
 	made.Headers = append(slices.Clip(made.Headers), kafka.Header{Key: tableevent.StaleHeader, Value: []byte("true")})

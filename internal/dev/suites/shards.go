@@ -322,7 +322,7 @@ var pipelineShards = []suite{
 		tests: selection{pipelinetest: `
 			TestEventTargets TestPluginAndKafkaTargets TestNotifications
 			TestFromFailureToFix TestLargeReloadWaitsForConfirmation TestStatusCountsRepeatedCalls TestTargetFormat
-			TestProtectedKeys TestUnknownOldValueIsNoChange
+			TestProtectedKeys TestUnknownOldValueIsNoChange TestFilterInventsNoDelete
 			TestReportsOfSeveralTargets TestRemovedReportsArrive TestTraceAfterEdits TestFormatOfFunctionTargets
 			TestShadowWritesNoReports TestMySQLStatementsKeepReloadWaiting
 			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames

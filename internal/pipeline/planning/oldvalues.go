@@ -98,13 +98,19 @@ func (c oldValueCheck) gapsOf(surveyed connectors.SurveyedTable, name string, be
 		gaps = append(gaps, oldValueGap{cause: "the source does not log them", fix: surveyed.OldRowsFix})
 	}
 	for _, step := range behind {
-		if root := step.Keys[definition.KeyJoinTable]; root != "" && strings.HasSuffix("."+name, "."+root) {
-			gaps = nil // the join has stored the rows
+		if storesRows(step, name) {
+			gaps = nil
 		} else if gap := c.gapOf(step); gap.cause != "" && step.Applies(name) {
 			gaps = append(gaps, gap)
 		}
 	}
 	return gaps
+}
+
+// storesRows reports whether a step is a join that has the old rows of a schema.table in its state.
+func storesRows(step definition.Step, table string) bool {
+	root := step.Keys[definition.KeyJoinTable]
+	return root != "" && strings.HasSuffix("."+table, "."+root)
 }
 
 // checkTable reports the old values of a table that do not reach a reader.
@@ -178,16 +184,20 @@ func (c oldValueCheck) checkMapping(p *planRun, step definition.Step) {
 	if !exprcolumns.Analyze(step.Mapping).NeedsOldValues() {
 		return
 	}
-	isRunning := slices.ContainsFunc(definition.EveryStep(p.Old.Spec), func(s definition.Step) bool {
-		return s.Mapping == step.Mapping && slices.Equal(s.Tables, step.Tables)
-	})
 	route := (&stored.Pipeline{Spec: p.Spec}).Route("", step.Owner)
-	r := expressionReader(step.Mapping, "The expression needs old values", isRunning)
+	r := expressionReader(step.Mapping, "The expression needs old values", hasMapping(p, step))
 	r.part = step.Label
 	r.behind = route[:slices.IndexFunc(route, func(s definition.Step) bool { return s.Label == step.Label })]
 	for _, i := range p.tablesThrough(step) {
 		c.checkTable(p, r, i)
 	}
+}
+
+// hasMapping reports whether the pipeline already has a step's mapping, for the same tables.
+func hasMapping(p *planRun, step definition.Step) bool {
+	return slices.ContainsFunc(definition.EveryStep(p.Old.Spec), func(s definition.Step) bool {
+		return s.Mapping == step.Mapping && slices.Equal(s.Tables, step.Tables)
+	})
 }
 
 // checkTarget checks the old values that a target reads. Loaded rows have none.
@@ -213,6 +223,57 @@ func (c oldValueCheck) checkCondition(p *planRun, t definition.Target) {
 	r := expressionReader(t.When, "The condition needs old values", isRunning(p, t))
 	r.ops = []string{change.Update, change.Delete}
 	c.checkTarget(p, t, r)
+}
+
+// checkFilters checks the filters before a target of events. It gets a delete when a row stops
+// passing one, and only the old row tells whether it has passed before.
+func (c oldValueCheck) checkFilters(ctx context.Context, p *planRun, t definition.Target) {
+	origins := t.WantedOrigins()
+	isMirror := slices.Contains(origins, tableevent.OriginReload) // it takes a needless delete
+	when, err := mapping.CompileWhen(t.When)
+	if err != nil || !t.Endpoint.Target.Events || isMirror || !slices.Contains(origins, tableevent.OriginLog) {
+		return
+	}
+	route := p.Next.Route("", t.Name)
+	for at, step := range route {
+		r, isFilter := filterReader(step, isRunning(p, t) && hasMapping(p, step))
+		if !isFilter {
+			continue
+		}
+		r.part, r.behind = t.Name, route[:at]
+		for _, i := range p.tablesFor(t) {
+			name, table := p.out.Tables[i].Table, p.surveyed[i].Table
+			isJoined := slices.ContainsFunc(route[at:], func(s definition.Step) bool { return storesRows(s, name) })
+			if step.Applies(name) && !isJoined && when.MaySelectDeletes(ctx, table.Database, table.Name) {
+				c.checkTable(p, r, i)
+			}
+		}
+	}
+}
+
+// filterReader describes a step that drops rows for their values. isFilter is false for any other
+// step, and for one that selects changes.
+func filterReader(step definition.Step, isRunning bool) (r oldValueReader, isFilter bool) {
+	m, err := mapping.Compile(step.Mapping, definition.SampleCostMax)
+	if err != nil || !m.OnRows() || !m.IsFilter() && !m.Usage().Drops {
+		return r, false
+	}
+	if m.UsesOp() || m.UsesChanged() || m.UsesContext() || step.Keys[definition.KeyMapping+".deletes"] != "" {
+		return r, false
+	}
+	r = oldValueReader{
+		ops: []string{change.Update}, severity: api.SeverityError,
+		subject: "The target needs old values to learn that a row stops passing the filter of " + step.Label,
+		effect:  " An update that the filter drops would wait. " + mapping.FilterWithoutOldRows + ".",
+	}
+	r.needs = func(gap exprcolumns.Gap) string {
+		gap.Op = change.Delete // the filter gets the old row as its row, as in a delete
+		return exprcolumns.NeededOld(step.Mapping, gap)
+	}
+	if isRunning {
+		r.severity = api.SeverityWarning
+	}
+	return r, true
 }
 
 // checkTemplate checks an expression in a target's URL or config. subject names it.

@@ -50,6 +50,7 @@ func (p *planRun) checkSteps(ctx context.Context) {
 		expressions := expressionCheck{p, t, own.rows}
 		expressions.checkCondition()
 		expressions.checkTemplates()
+		p.oldValues.checkFilters(ctx, p, t)
 		p.oldValues.checkWholeChanges(p, t)
 		own.checkOrderColumns(t.Name, t.OrderBy, p.tablesFor(t))
 	}
