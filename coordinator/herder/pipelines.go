@@ -63,6 +63,7 @@ type storedSpec struct {
 	upgrade.Stamp
 	CutOver bool     `json:"cut_over,omitempty"`
 	Skipped []string `json:"skipped,omitempty"`
+	Rescued []string `json:"rescued,omitempty"`
 	Returns bool     `json:"returns,omitempty"`
 
 	CutoverRequest *api.StartCheck  `json:"cutover_request,omitempty"`
@@ -76,8 +77,8 @@ type storedSpec struct {
 
 func encodeSpec(p *stored.Pipeline) (string, error) {
 	text, err := json.Marshal(storedSpec{
-		p.Spec, upgrade.CurrentStamp(), p.CutOver, p.Skipped, p.Returns, p.CutoverRequest, p.Intent, p.Outdated,
-		p.Feeds, p.Corrections, p.Pinned,
+		p.Spec, upgrade.CurrentStamp(), p.CutOver, p.Skipped, p.Rescued, p.Returns, p.CutoverRequest, p.Intent,
+		p.Outdated, p.Feeds, p.Corrections, p.Pinned,
 	})
 	return string(text), err
 }
@@ -130,6 +131,7 @@ func pipelinesOf(s *state.State, name string) (list []*stored.Pipeline) {
 		_ = json.Unmarshal([]byte(entry.Spec), &spec) // a pipeline from a damaged backup can still be deleted
 		p.Spec, p.CutOver, p.Skipped, p.Corrections = spec.PipelineSpec, spec.CutOver, spec.Skipped, spec.Corrections
 		p.Spec.Name, p.Returns, p.CutoverRequest = entry.Name, spec.Returns, spec.CutoverRequest
+		p.Rescued = spec.Rescued
 		p.Intent, p.Outdated, p.Feeds, p.Pinned = spec.Intent, spec.Outdated, spec.Feeds, spec.Pinned
 		for _, m := range entry.Members {
 			if connector, ok := s.Connector(m.Connector); ok {

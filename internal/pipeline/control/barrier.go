@@ -20,6 +20,8 @@ type Stream struct {
 	Drained bool
 	// Parked means that changes wait for a step that has failed.
 	Parked bool
+	// Rescued means that the sink has replaced one whose waiting changes were lost.
+	Rescued bool
 	// Gap is the source's open gap, if it concerns the target.
 	Gap Gap
 	// Tables has the tables that the sink reports, by their names.

@@ -133,6 +133,8 @@ type Facts struct {
 	Connectors Connectors
 	// Running means that all connectors between the source and the target run.
 	Running bool
+	// Rescued is that of the Stream.
+	Rescued bool
 	Gap     Gap
 	// Served is the highest ID of the reloads that have reached the sink.
 	Served uint64

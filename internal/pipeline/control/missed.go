@@ -18,8 +18,9 @@ const (
 )
 
 const (
-	reasonLostLog   = "The source has lost a part of its log."
-	reasonNewSource = "The source has begun anew, without the changes that it had not read."
+	reasonLostLog     = "The source has lost a part of its log."
+	reasonNewSource   = "The source has begun anew, without the changes that it had not read."
+	reasonLostRecords = "Records were lost on their way to the target."
 )
 
 // Missed is the open question of an EventFeed. It is zero if there is none.
@@ -46,6 +47,19 @@ func (s *step) noteMissed(reason, gap string) {
 		gap = ""
 	}
 	s.c.Missed = Missed{Reason: reason, Gap: gap}
+}
+
+// askAfterReplacement opens the question if a feed's former connectors have left changes behind.
+// After lost records it asks only now, because stranded connectors could not carry out an answer.
+// Any other new sink comes from a user's reload or edit, which has answered for its changes.
+func (s *step) askAfterReplacement() {
+	switch {
+	case !s.policy.HasLog:
+	case s.c.Connectors.Sink == s.facts.Connectors.Sink:
+		s.noteMissed(reasonNewSource, "")
+	case s.facts.Rescued:
+		s.noteMissed(reasonLostRecords, "")
+	}
 }
 
 // followMissed takes the sink's reports of missed events, and a user's answer.

@@ -11,6 +11,8 @@ func feed(s *story)       { s.policy.Kind, s.policy.Repairs, s.policy.HasLog = E
 func closesGap(s *story)  { s.facts.Gap = Gap{} }
 func nextSource(s *story) { s.facts.Connectors.Source += "2" }
 
+func rescued(s *story) { s.facts.Rescued = true }
+
 func sinkMisses(text string) act { return func(s *story) { s.facts.MissedReports = text } }
 
 func TestFeedAsksAboutMissedEvents(t *testing.T) {
@@ -38,6 +40,7 @@ func TestFeedAsksAboutMissedEvents(t *testing.T) {
 		"dropped table":          {afterLoss(table(Unlisted)), asks},
 		"new source":             {[]act{nextSource}, asks},
 		"new sink":               {[]act{both(nextSource, replaced)}, none},
+		"new sink after a loss":  {[]act{both(rescued, replaced)}, asks},
 	} {
 		s := newStory()
 		s.play(feed)

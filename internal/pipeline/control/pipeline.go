@@ -189,6 +189,7 @@ func (p *Pipeline) complete(id ID, f *Facts) (policy Policy, exists bool) {
 	policy, f.Version, exists = p.view.Describe(id)
 	f.Rest = p.pauseOf(id, policy, f)
 	f.Connectors, f.Running, f.Gap, f.Served = s.Connectors, s.Running, s.Gap, s.Marker.Order
+	f.Rescued = s.Rescued
 	// A sink that has just started has not reported its tables and their damage yet.
 	f.Running = f.Running && (len(s.Tables) > 0 || s.Marker.Passed > 0)
 	f.LoadStalled, f.LoadAdvances = p.loads.stalled[id.Target], p.loads.advances[id.Target]

@@ -66,11 +66,7 @@ func (s *step) followConnectors() {
 	case c.Connectors == Connectors{}:
 		c.Version, c.Loads = s.facts.Version, s.facts.Loads
 	case s.policy.Kind != TableCopy:
-		// A new sink comes from a user's reload or edit, which has answered for the changes on
-		// their way.
-		if s.policy.HasLog && c.Connectors.Sink == s.facts.Connectors.Sink {
-			s.noteMissed(reasonNewSource, "")
-		}
+		s.askAfterReplacement()
 		s.settle()
 		c.Loads, c.Damage = Loads{}, Intact
 	default:

@@ -109,7 +109,12 @@ func intent(c *revision.Change) *stored.Intent {
 func successor(p *stored.Pipeline) *stored.Pipeline {
 	next, from := *p, p.Intent.Next
 	next.Spec, next.ID, next.Members, next.Skipped = from.Spec, from.ID, stored.AllStopped(from.Members), from.Skipped
-	next.Outdated = nil
+	next.Outdated, next.Rescued = nil, nil
+	for _, sink := range next.With(api.RoleTarget) {
+		if from.Broken[sink.Part] {
+			next.Rescued = append(next.Rescued, sink.Name)
+		}
+	}
 	return &next
 }
 

@@ -63,7 +63,7 @@ func (o Observation) Stream(source, sink stored.Member) control.Stream {
 	s := control.Stream{
 		Source: source.Part, Target: sink.Part, Connectors: control.Connectors{Source: source.Name, Sink: sink.Name},
 		Running: !o.Changing(), Marker: MarkerOf(tasks, source.Name), Gap: GapOf(o.Reports[source.Name].Tasks, sink.Name),
-		Tables: map[string]control.TableFacts{},
+		Tables: map[string]control.TableFacts{}, Rescued: slices.Contains(o.Rescued, sink.Name),
 	}
 	isParked := func(p health.Problem) bool {
 		return p.Kind == health.Finding && (p.Code == connectors.CodeRowsParked || contracts.WaitsForStep(p.Code))

@@ -26,6 +26,8 @@ type Pipeline struct {
 	CutoverRequest *api.StartCheck
 	// Skipped names the sinks and steps that a user has made skip records. A reload replaces them.
 	Skipped []string
+	// Rescued names the sinks that the last change has started in place of broken ones.
+	Rescued []string
 	// Returns means that a cut-over has started the pipeline, back to the former database.
 	Returns bool
 	// Intent is the change that has begun, and has not ended.
