@@ -1,8 +1,6 @@
 package pipelinetest
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -47,7 +45,7 @@ func TestFilterInventsNoDelete(t *testing.T) {
 	r := newMaskRun(t, "postgres")
 	r.write("CREATE TABLE orders (id int PRIMARY KEY, status text, note text)",
 		"INSERT INTO orders VALUES (1, 'paid', ''), (2, 'new', ''), (3, 'paid', ''), (4, 'paid', ''), (9, 'paid', '')")
-	const steps = `steps: [{mapping: "row.id < 9"}, {mapping: "row.status == 'paid'"}]`
+	const steps = `steps: [{mapping: "row.id < 9"}, {mapping: "row.status == 'paid'", tables: [orders]}]`
 	const statement = `ALTER TABLE "public"."orders" REPLICA IDENTITY FULL`
 	requireRefusal(t, r, r.file(steps, "", "tables: [orders]"), statement)
 	requireDeletes := func(want int) {
@@ -80,10 +78,7 @@ func TestFilterInventsNoDelete(t *testing.T) {
 // requireRefusal applies a file, which must fail with a text.
 func requireRefusal(t *testing.T, r *maskRun, file, want string) {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "pipeline.yaml")
-	check(t, os.WriteFile(path, []byte(file), 0o600))
-	out, err := r.command("apply", "-f", path).CombinedOutput()
-	if err == nil || !strings.Contains(strings.Join(strings.Fields(string(out)), " "), want) {
+	if out, err := r.applyAnswer(file); err == nil || !strings.Contains(out, want) {
 		t.Fatalf("apply does not refuse the file with %s: %v\n%s", want, err, out)
 	}
 }

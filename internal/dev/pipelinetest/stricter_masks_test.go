@@ -220,7 +220,11 @@ func TestProtectCoversANewFunction(t *testing.T) {
 	r.write("INSERT INTO orders VALUES (2, 'poison', 'secret')", "INSERT INTO gone VALUES (1, 'secret poison')")
 	r.awaitParked(2)
 	expectTexts(t, r.planFor("[others]", "[others, orders]"), "cannot apply step 1", "to protect")
-	r.edit("[others]}]", "[others, orders]}], protect: [orders.card]", ", gone]", "]")
+	edit := strings.NewReplacer("[others]}]", "[others, orders]}], protect: [orders.card]", ", gone]", "]")
+	r.text = edit.Replace(r.text)
+	if out, err := r.applyAnswer(r.text, "--discard-waiting"); err != nil { // the row of gone
+		t.Fatalf("apply: %v: %s", err, out)
+	}
 	r.rejects.Store(false)
 	r.wait("p")
 	r.during(func() { r.replay("hook", since) })
