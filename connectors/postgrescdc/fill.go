@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -67,16 +66,17 @@ func (f *filler) lacking(s *stream, sh *shape, row record.Row, from int) {
 		}
 		key = append(key, literalOf(v.text))
 	}
-	reading := s.set.readsToast || sh.computed > 0 || s.snap.Reading(sh.id)
+	name := strings.Join(key, ",")
+	reading := s.set.readsToast || sh.computed > 0 || s.snap.Reading(sh.id) || f.mayBeUnsent(s, sh, name)
 	for i := from; i < len(s.batch.Records); i++ {
 		if c, ok := s.batch.Records[i].Value.(*record.ChangeEvent); ok && c != nil && c.After != nil && (reading || c.Op == record.OpCreate) {
-			f.rows = append(f.rows, lack{sh, row, strings.Join(key, ","), i, c.Op == record.OpCreate})
+			f.rows = append(f.rows, lack{sh, row, name, i, c.Op == record.OpCreate})
 		}
 	}
 }
 
-// fill completes the rows of the batch. Of those that are gone or have another key by now, updates are left out: what became of them comes in the log. Creates stay, for updates
-// may follow that lack the values, too, and sinks take them for a row that is there.
+// fill completes the rows of the batch. lostvalues.go and unsent.go handle those that are gone or
+// have another key by now.
 func (f *filler) fill(ctx context.Context, s *stream) error {
 	if len(f.rows) == 0 {
 		return nil
@@ -87,7 +87,7 @@ func (f *filler) fill(ctx context.Context, s *stream) error {
 	}
 	size, gone := s.batch.Size, map[int]bool{}
 	for sh, rows := range byTable {
-		found, err := f.fillTable(ctx, s, sh, rows)
+		err := f.fillTable(ctx, s, sh, rows)
 		if s.set.TableEvents && s.set.ReadsNew() && isOutdated(err) {
 			f.close()
 			s.snap.Reload(sh.id, "has changed before Millrace could read values that the log lacks")
@@ -117,18 +117,9 @@ func (f *filler) fill(ctx context.Context, s *stream) error {
 			f.markLost(s, rows)
 			continue
 		}
-		for _, l := range rows {
-			switch {
-			case found[l.key]:
-			case !l.create && !s.set.complete: // targets of events need each update
-				gone[l.record] = true
-			// nobody would hear that the row is gone; they know what Debezium's mark means
-			case s.set.SkipDelete, s.set.debezium:
-			default:
-				if err := sh.forgo(l.row, s.batch); err != nil {
-					return err
-				}
-			}
+		if err := f.leaveOut(ctx, s, rows, gone); err != nil {
+			f.close()
+			return fmt.Errorf("cannot leave out the rows of %s that are gone: %w", sh.id, err)
 		}
 	}
 	f.most = min(256, fillBytes/max(1, (s.batch.Size-size)/len(f.rows)))
@@ -147,41 +138,8 @@ func isOutdated(err error) bool {
 	return errors.Is(err, snapshot.ErrChanged) || strings.HasPrefix(state, "22") || state == stateNoFunction
 }
 
-// forgo completes a row whose big values are gone with it. Its delete comes later in the log, and nobody keeps what stands for them.
-func (sh *shape) forgo(row record.Row, b *cdc.Batch) error {
-	for i := range sh.columns {
-		c := &sh.columns[i]
-		if c.out < 0 || row[c.out].Kind != record.KindAbsent {
-			continue
-		}
-		if c.col.Nullable {
-			row[c.out] = c.null(b)
-			continue
-		}
-		// NULL would be refused by converters and targets, and to lack the value by sinks that write whole rows, for good. So it is the type's empty value.
-		text := ""
-		switch c.col.Family { // others are text, or never big
-		case record.FamilyBlob:
-			text = `\x`
-		case record.FamilyDecimal, record.FamilyNumeric:
-			text = "0"
-		case record.FamilyArray, record.FamilyJSON:
-			if c.col.Type != "hstore" {
-				text = "{}"
-			}
-		}
-		var err error
-		if row[c.out], err = c.datum([]byte(text), b); err != nil {
-			return fmt.Errorf("table %s: %w", sh.id, err)
-		}
-	}
-	return nil
-}
-
-// fillTable completes rows of one table, and returns the keys of those that are there.
-func (f *filler) fillTable(
-	ctx context.Context, s *stream, sh *shape, rows []lack,
-) (found map[string]bool, err error) {
+// fillTable completes those rows of one table that are still there.
+func (f *filler) fillTable(ctx context.Context, s *stream, sh *shape, rows []lack) (err error) {
 	var keys, compared, names, wanted []string
 	var missing []*column
 	for i := range sh.columns {
@@ -208,12 +166,11 @@ func (f *filler) fillTable(
 	sql = sh.keys.setPath + sql
 	if f.c == nil {
 		if f.c, err = s.set.dial(ctx); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	for {
 		visible := true
-		found = map[string]bool{}
 		err := f.c.stream(ctx, sql, func(vals [][]byte) error {
 			// A commit that waits for a synchronous standby is in the log before it is visible.
 			if f.seen != s.txn.xid {
@@ -230,21 +187,19 @@ func (f *filler) fillTable(
 			for i := range key {
 				key[i] = literalOf(vals[1+i])
 			}
-			name := strings.Join(key, ",")
-			found[name] = true
-			return fillRows(s, missing, vals[1+len(keys):], byKey[name])
+			return fillRows(s, missing, vals[1+len(keys):], byKey[strings.Join(key, ",")])
 		})
 		if err != nil {
-			return nil, changed(err)
+			return changed(err)
 		}
 		if visible {
 			f.seen = s.txn.xid
-			return found, nil
+			return nil
 		}
 		select {
 		case <-time.After(2 * time.Millisecond):
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return ctx.Err()
 		}
 	}
 }

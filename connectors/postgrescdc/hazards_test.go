@@ -217,13 +217,11 @@ func TestIdentities(t *testing.T) {
 		`i [u=i20] create - -> id=i2|u=i20|v=i101|big="BIG"`,
 		`z [a=i1] create - -> a=i1`,
 		`d [id=i2] delete id=i2|u=ABSENT|v=ABSENT|big=ABSENT -> -`,
-		`d [id=i3] create - -> id=i3|u=i30|v=i101|big=NULL`,
 		`d [id=i3] delete id=i3|u=ABSENT|v=ABSENT|big=ABSENT -> -`,
 		`f [id=i2] delete id=i2|u=i20|v=i101|big="BIG" -> -`,
 		`f [id=i3] create - -> id=i3|u=i30|v=i101|big="BIG"`,
 		`f [id=i3] delete id=i3|u=i30|v=i101|big="BIG" -> -`,
 		`i [u=i20] delete id=ABSENT|u=i20|v=ABSENT|big=ABSENT -> -`,
-		`i [u=i30] create - -> id=i3|u=i30|v=i101|big=NULL`,
 		`i [u=i30] delete id=ABSENT|u=i30|v=ABSENT|big=ABSENT -> -`,
 		`z [a=i2] create - -> a=i2`,
 	}
@@ -232,8 +230,8 @@ func TestIdentities(t *testing.T) {
 	}
 }
 
-// TestBigValuesOfMovedRows: a create that was an update of the key has values of all columns, also where the row is gone and they may not be null, where another table's row has its key,
-// and where the publication's condition made the update an insert.
+// A create that was an update has the values of all columns. If its row is gone, it is left out
+// with the row's later updates, also if an inheriting table has the same key.
 func TestBigValuesOfMovedRows(t *testing.T) {
 	t.Parallel()
 	srv := testkit.PostgreSQL(t)
@@ -244,14 +242,16 @@ func TestBigValuesOfMovedRows(t *testing.T) {
 		"INSERT INTO a VALUES (1, repeat('x',3000), repeat('x',3000)::bytea, to_jsonb(repeat('x',3000)), ARRAY[repeat('x',3000)])", "INSERT INTO p VALUES (1, repeat('x',3000)), (2, repeat('y',3000))", "INSERT INTO heir VALUES (11, 'another')",
 		"CREATE PUBLICATION s_"+name+" FOR TABLE a, TABLE ONLY p WHERE (id > 10), z")
 	task := open(t, config(srv, name, "snapshot.mode", "no_data", keyAutocreate, "disabled", "table.include.list", `public\.(a|p|z)`), nil)
-	run("BEGIN; UPDATE a SET id=2; DELETE FROM a; COMMIT", "BEGIN; UPDATE ONLY p SET id=id+10; DELETE FROM ONLY p WHERE id=11; COMMIT", "INSERT INTO z VALUES (1)")
+	// The updates fill several batches.
+	run("BEGIN; UPDATE a SET id=2;"+strings.Repeat("UPDATE a SET id=id;", 600)+"DELETE FROM a; COMMIT",
+		"BEGIN; UPDATE ONLY p SET id=id+10; DELETE FROM ONLY p WHERE id=11; COMMIT", "INSERT INTO z VALUES (1)")
 	var got []string
 	for _, e := range flat(until(t, task, sees("z"))) {
-		if e.Op == "create" {
+		if e.Op != "delete" {
 			got = append(got, e.After)
 		}
 	}
-	want := []string{`id=i2|t=""|b=x|j="{}"|l="{}"`, "id=i11|t=NULL", "id=i12|t=\"" + strings.Repeat("y", 3000) + `"`, "a=i1"}
+	want := []string{"id=i12|t=\"" + strings.Repeat("y", 3000) + `"`, "a=i1"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

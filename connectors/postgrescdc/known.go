@@ -123,6 +123,7 @@ type knownHead struct {
 	// can miss.
 	Inserts subscription        `json:"inserts,omitzero"`
 	Watched map[uint32]*watched `json:"watched,omitempty"`
+	Unsent  unsentRows          `json:"unsent,omitzero"`
 	// Buckets has a bit for each bucket that is stored.
 	Buckets uint32 `json:"buckets"`
 }
