@@ -200,7 +200,7 @@ func TestMongoDBShardsAndLostOplog(t *testing.T) {
 		return errors.Join(err, errors.New("it still has them"))
 	})
 	d.start()
-	d.awaitStatus("shop", "its log shows no drop")
+	d.awaitStatus("shop", "its log shows no drop", "with millrace pipeline table reload shop "+db.Name()+".b")
 	var kept int
 	check(t, tg.sql.db.QueryRow("SELECT count(*) FROM merged WHERE shard LIKE '%b'").Scan(&kept))
 	if kept != 2 {

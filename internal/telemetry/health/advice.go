@@ -27,7 +27,7 @@ func (a Advisor) Fix(f connectors.Finding) string {
 			shell.Command("millrace pipeline keep", a.Pipeline, f.Table)
 	}
 	if a.Pipeline != "" {
-		f.Fix = cmp.Or(f.PipelineFix, f.Fix)
+		f.Fix = shell.NamePipeline(cmp.Or(f.PipelineFix, f.Fix), a.Pipeline)
 	}
 	command, joint := "", "; then "
 	switch f.Action {
