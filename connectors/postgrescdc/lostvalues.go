@@ -37,7 +37,7 @@ func (f *filler) markLost(s *stream, rows []lack) {
 	records := s.batch.Records
 	for _, l := range rows {
 		r := &records[l.record]
-		if !slices.ContainsFunc(l.row, isAbsent) || cdc.IsEventsOnly(r) {
+		if !l.lacksValues() || cdc.IsEventsOnly(r) {
 			continue
 		}
 		if f.unmoved == nil || len(f.unmoved) >= unmovedMax {
@@ -49,7 +49,7 @@ func (f *filler) markLost(s *stream, rows []lack) {
 			f.unmoved[name] = true
 		}
 		if f.unmoved[name] || s.snap.Reading(l.sh.id) {
-			mark = connectors.EventsOnlyPlain
+			mark = connectors.EventsOnlyLost
 		}
 		r.Headers = append(slices.Clip(r.Headers), record.TextHeader(connectors.EventsOnlyHeader, mark))
 	}

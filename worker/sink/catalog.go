@@ -88,7 +88,9 @@ type catalog struct {
 	canHold bool
 	// takesPartialUpdates is the answer of a connectors.PartialUpdater.
 	takesPartialUpdates bool
-	paused              map[string]bool
+	// isCopy is true if the sink keeps rows, and keepsPast if it also keeps former ones.
+	isCopy, keepsPast bool
+	paused            map[string]bool
 	// selected caches the results of selects.
 	selected sync.Map
 
@@ -131,6 +133,10 @@ func newCatalog(d runner.Deps, task connectors.SinkTask, s store) *catalog {
 	if updater, ok := task.(connectors.PartialUpdater); ok {
 		c.takesPartialUpdates = updater.TakesPartialUpdates(d.Config)
 	}
+	_, c.isCopy = task.(connectors.TableFollower)
+	archiver, isArchiver := task.(connectors.Archiver)
+	shape := strings.ToLower(strings.TrimSpace(d.Config["table.shape"]))
+	c.keepsPast = shape != "" && shape != "mirror" || isArchiver && archiver.KeepsPast(d.Config)
 	for name := range strings.SplitSeq(d.Config[connectors.PausedTablesKey], ",") {
 		if name = strings.TrimSpace(name); name != "" {
 			c.paused[name], c.paused[unescapePaused.Replace(name)] = true, true

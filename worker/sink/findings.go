@@ -80,6 +80,9 @@ func (f *tableFindings) set(
 			found.Action = connectors.ActionReload
 		}
 	}
+	if e.Kind == connectors.TableReloadEnded || e.Kind == connectors.TableDropped {
+		f.store(ctx, partitionNote(tp)+e.Name+lostValuesNote, nil) // a pipeline's question stays
+	}
 	switch e.Kind {
 	case connectors.TableReloadEnded:
 		f.store(ctx, rows, found)
@@ -107,6 +110,17 @@ func (f *tableFindings) noteTruncation(
 	found.Source = e.Connector
 	f.store(ctx, partitionNote(tp)+e.Origin+"/"+e.Name+truncatedNote, found)
 	return ctx.Err()
+}
+
+// lostValuesNote ends the name of the note of noteLostValues.
+const lostValuesNote = "/lost-values"
+
+// noteLostValues stores the finding of a change that an archive has skipped.
+func (f *tableFindings) noteLostValues(ctx context.Context, tp kafka.TopicPartition, found *connectors.Finding) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.load(ctx)
+	f.store(ctx, partitionNote(tp)+found.Table+lostValuesNote, found)
 }
 
 // noteWithheld stores the finding of transactions that a function has not got. It is permanent.

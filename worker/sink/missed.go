@@ -41,3 +41,27 @@ func (l *loop) noteMissed(ctx context.Context, tp kafka.TopicPartition, m *kafka
 	}
 	return l.findings.set(ctx, tp, &event.TableEvent, found)
 }
+
+// noteLostValues stores a finding for each table of which an archive skips a change. A mirror loses
+// nothing, because the row's delete follows.
+func (l *loop) noteLostValues(ctx context.Context, msgs []kafka.Fetched) {
+	if !l.tables.keepsPast || l.Settings.Events {
+		return
+	}
+	last := map[*table]*kafka.Fetched{}
+	for i := range msgs {
+		if m := &msgs[i]; l.tables.skipsLostValues(m) && l.tables.selectsMessage(m) {
+			if t := l.tables.tableOf(m); t != nil && t.isDescribedAt(m.Offset) {
+				last[t] = m
+			}
+		}
+	}
+	for t, m := range last {
+		l.findings.noteLostValues(ctx, t.tp, &connectors.Finding{
+			Code: connectors.CodeChangesMissed, Table: t.Name, Source: t.Source,
+			Message: fmt.Sprintf("At %s, a row of table %s was gone before Millrace could read values that the log "+
+				"lacks, so the copy lacks a change of it. REPLICA IDENTITY FULL avoids this for large values",
+				time.UnixMilli(m.TimestampMS).UTC().Format(time.DateTime+" MST"), t.Name),
+		})
+	}
+}

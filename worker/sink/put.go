@@ -129,6 +129,7 @@ func oldestTime(msgs []kafka.Fetched) int64 {
 
 // passRows is pass, and also writes the records before one that ends the task.
 func (l *loop) passRows(ctx context.Context, msgs []kafka.Fetched, r *rows, first int) error {
+	l.noteLostValues(ctx, msgs)
 	err := l.pass(ctx, msgs, r, first)
 	// Whoever skips a record that ends the task goes on behind it, so what is before it must have been done.
 	_, stages := l.task.(connectors.Stager)

@@ -111,7 +111,7 @@ func (c *catalog) noteCovered(t *table, e *tableevent.Event, next int64) {
 // ignores reports whether a message of a stream is not meant for this sink.
 func (c *catalog) ignores(m *kafka.Fetched) bool {
 	if c.Pipeline == "" && c.Settings.Tables == nil {
-		return false
+		return c.isCopy && c.skipsLostValues(m)
 	}
 	t := c.tableOf(m)
 	switch {
@@ -145,6 +145,13 @@ func (c *catalog) takesEventsOnly(t *table, m *kafka.Fetched) bool {
 		return c.Settings.Events || c.takesPartialUpdates
 	}
 	return c.Settings.Events
+}
+
+// skipsLostValues reports whether a change lacks values, and the sink's copy cannot do without them.
+func (c *catalog) skipsLostValues(m *kafka.Fetched) bool {
+	mark, _ := tableevent.Value(m.Headers, connectors.EventsOnlyHeader)
+	return string(mark) == connectors.EventsOnlyLost ||
+		string(mark) == connectors.EventsOnlyPartial && !c.takesPartialUpdates
 }
 
 // asFirstLoad gives the rows of a late sink's first reload the origin load.

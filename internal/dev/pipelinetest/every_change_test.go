@@ -295,6 +295,11 @@ func TestFailedLookUpInOtherTargets(t *testing.T) {
 				source.url(), r.tg.url))
 			r.wait("copy")
 			r.write("UPDATE t SET n = 1; DELETE FROM t")
+			if kind == "iceberg" { // it cannot keep the text, and so skips the update
+				r.awaitStatus("copy", "copy: degraded", "REPLICA IDENTITY FULL", "millrace pipeline missed accept")
+				r.prints("no longer has the rows", "missed", "send", "copy")
+				r.command("missed", "accept", "copy")
+			}
 			r.wait("copy")
 			if rows := r.rowsOf("t"); len(rows) != 1 || strings.Count(fmt.Sprint(rows[0]["body"]), "x") != 3000 {
 				t.Errorf("the kept row has lost its text: %.200v", rows)

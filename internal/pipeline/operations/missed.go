@@ -55,6 +55,10 @@ func checkSending(p *stored.Pipeline, ids []control.ID) error {
 		return fault.New(fault.Invalid, "Several targets have missed changes; choose one with --target")
 	}
 	accept := shell.Command("millrace pipeline missed accept", p.Spec.Name) + " --target " + shell.Word(target)
+	if !d.Target(target).Endpoint.Target.Events {
+		return fault.New(fault.Conflict, "The source no longer has the rows that target %s has missed. To continue "+
+			"without them, run %s", target, accept)
+	}
 	if d.Target(target).TakesTransactions() {
 		return fault.New(fault.Conflict, "Target %s takes whole transactions, and no row can stand for one. Check "+
 			"the rows in another way, and run %s", target, accept)

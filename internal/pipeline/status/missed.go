@@ -60,6 +60,9 @@ func ProblemsOfMissed(pipeline string, tables []MissedTable) (problems []health.
 		}
 		p.Fix = "No log has these changes any more. " + describeReplacement(group) +
 			"\nTo send these rows: " + command("send") + "\nTo continue without them: " + command("accept")
+		if group[0].RowsGone {
+			p.Fix = "The source no longer has these rows. To continue without the changes: " + command("accept")
+		}
 		if group[0].IsSending {
 			p.Fix = "Wait: Millrace sends rows in their place, as soon as all copies are repaired."
 		}
