@@ -153,3 +153,11 @@ const CauseTruncated = "was truncated"
 // CauseNewCascades is the TableEvent.Cause of a reload that is only a precaution: the foreign keys
 // of the table have changed, but no cascade is known to have run. It is stored in topics.
 const CauseNewCascades = "has other foreign key cascades than before"
+
+// CauseCreatedAgain is the TableEvent.Cause of a reload that only copies need: targets of events
+// have got a truncation for the drop, and get the new rows as inserts. It is stored in topics.
+const CauseCreatedAgain = "was dropped and created again"
+
+// CauseLostPartition is the TableEvent.Cause of a reload after a partition was dropped, detached or
+// truncated. No other change is missing. It is stored in topics.
+const CauseLostPartition = "has lost the rows of a partition"

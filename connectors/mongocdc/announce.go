@@ -186,6 +186,9 @@ func (s *stream) announceDDL(records []record.Record, c *change) []record.Record
 		s.snap.progress[c.coll.String()] = progress{Done: true}
 	}
 	records = s.drop(records, c.coll)
+	if drop, ok := records[len(records)-1].Value.(*connectors.TableEvent); ok && s.set.stream && s.removesRows(c) {
+		drop.Truncates, drop.Transaction = true, c.transaction()
+	}
 	if s.set.filter.collection(c.to) && !c.coll.isAggregationOutput() {
 		records = s.describeRenamed(records, c.coll, c.to)
 	}

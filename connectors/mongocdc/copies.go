@@ -19,6 +19,8 @@ import (
 type copies struct {
 	// Dropped are dropped or renamed collections. They become stale when they get documents again.
 	Dropped map[string]bool `json:"dropped,omitempty"`
+	// Truncated are those of Dropped for which the targets of events have got a truncation.
+	Truncated map[string]bool `json:"truncated,omitempty"`
 	// Stale has the cause why copies may keep documents. A signal that requests the collection removes it.
 	Stale map[string]string `json:"stale,omitempty"`
 	// Requested are the collections to read after the initial snapshot. Each new request raises the number.
@@ -46,7 +48,7 @@ func decodeCopies(text string) (*copies, error) {
 		err = json.Unmarshal([]byte(text), c)
 	}
 	c.Dropped, c.Stale, c.Requested, c.For = orEmpty(c.Dropped), orEmpty(c.Stale), orEmpty(c.Requested), orEmpty(c.For)
-	c.Terms = orEmpty(c.Terms)
+	c.Terms, c.Truncated = orEmpty(c.Terms), orEmpty(c.Truncated)
 	return c, err
 }
 
@@ -85,6 +87,16 @@ func (s *stream) copiesChanged() {
 // isAggregationOutput reports whether $out fills the collection, which it then renames.
 func (c collection) isAggregationOutput() bool { return strings.HasPrefix(c.name, "tmp.agg_out.") }
 
+// removesRows reports whether a command drops a captured collection, and does not just rename it.
+func (s *stream) removesRows(c *change) bool {
+	return c.ddlType == "ERASE" && s.set.filter.collection(c.coll) && !c.coll.isAggregationOutput()
+}
+
+func (c *copies) forgetDrop(name string) {
+	delete(c.Dropped, name)
+	delete(c.Truncated, name)
+}
+
 // noteDDL handles a dropped or renamed collection. The log has no events for the documents of either.
 func (s *stream) noteDDL(c *change) {
 	if name := c.coll.String(); s.set.filter.collection(c.coll) && !c.coll.isAggregationOutput() {
@@ -92,14 +104,18 @@ func (s *stream) noteDDL(c *change) {
 			if len(s.copies.Dropped) < droppedMax {
 				break
 			}
-			delete(s.copies.Dropped, other)
+			s.copies.forgetDrop(other)
 		}
+		s.copies.forgetDrop(name)
 		s.copies.Dropped[name] = true
+		if s.set.stream && s.removesRows(c) {
+			s.copies.Truncated[name] = true
+		}
 		delete(s.copies.Stale, name)
 	}
 	if name := c.to.String(); s.set.filter.collection(c.to) {
 		// A change stream does not say whether the rename has replaced a collection.
-		delete(s.copies.Dropped, name)
+		s.copies.forgetDrop(name)
 		s.copies.Stale[name] = "was renamed from " + c.coll.String() + " and may have replaced another collection"
 		if s.set.snapshotMode != "no_data" {
 			s.request(name)
@@ -112,8 +128,11 @@ func (s *stream) noteDDL(c *change) {
 // noteInsert reports a collection that has the name of a dropped one.
 func (s *stream) noteInsert(c collection) {
 	if name := c.String(); s.copies.Dropped[name] {
-		delete(s.copies.Dropped, name)
 		s.copies.Stale[name] = "was dropped or renamed, and created again"
+		if s.copies.Truncated[name] {
+			s.copies.Stale[name] = connectors.CauseCreatedAgain
+		}
+		s.copies.forgetDrop(name)
 		if s.set.events && s.set.snapshotMode != "no_data" {
 			s.request(name)
 		}

@@ -99,6 +99,9 @@ func (s *stream) announceStatement(q *statement, changes []tableChange, parsed b
 	for i := range changes {
 		s.announceChange(q, &changes[i])
 	}
+	for _, id := range s.tracker.recreated {
+		s.announceRecreated(id)
+	}
 	for _, c := range changes {
 		if c.kind == "TRUNCATE" || !s.tracker.listed[c.id] || !s.set.filter.table(c.id) {
 			continue
@@ -108,6 +111,18 @@ func (s *stream) announceStatement(q *statement, changes []tableChange, parsed b
 			s.admits(sh)
 		}
 	}
+}
+
+// announceRecreated reloads a new table whose copies may have the rows of an earlier one. The stream
+// leaves out the changes of a table that awaits its load, until the table is described.
+func (s *stream) announceRecreated(id tableID) {
+	sh := s.knownShape(id)
+	if sh == nil || !s.snap.IsUnused(id) {
+		s.snap.Replace(id, "has taken the name of an earlier table")
+		return
+	}
+	s.snap.Replace(id, connectors.CauseCreatedAgain)
+	s.snap.DescribeNow(id, s.description(sh, ""))
 }
 
 // guessChanges returns the changes of a statement that the parser cannot read.
@@ -129,7 +144,7 @@ func (s *stream) announceChange(q *statement, c *tableChange) {
 		return
 	case c.kind == "DROP" || c.kind == "DROP DATABASE" || c.kind == "CREATE" && q.replaces:
 		if s.set.filter.table(c.id) {
-			s.snap.Drop(handle)
+			s.snap.DropRows(c.id, handle, s.txnID())
 		}
 	case c.old == tableID{} || c.old == c.id || c.swap: // after an online schema change, the name keeps its copies
 	case s.set.filter.table(c.id):

@@ -27,6 +27,8 @@ type tableTracker struct {
 	dropped droppedTables
 	// emptied are the tables for which the current statement delivers a truncation.
 	emptied []tableID
+	// recreated are the tables of a stream that the current statement creates under an earlier name.
+	recreated []tableID
 	// toolCopies are those of the position. Positions share the slice, so it is never modified.
 	toolCopies []tableID
 	// epoch grows with each DDL statement whose effects are unknown, and epochs with each one that
@@ -41,7 +43,7 @@ func (tr *tableTracker) noteStatement(q *statement, changes []tableChange, parse
 	if q.verb == "GRANT" || q.verb == "REVOKE" || q.verb == "FLUSH" || !parsed && len(q.tables) == 0 {
 		tr.watch.touch(tableID{}, true)
 	}
-	tr.emptied = nil
+	tr.emptied, tr.recreated = nil, nil
 	tr.noteTrigger(q)
 	if !parsed {
 		tr.noteUnparsed(q)
@@ -108,8 +110,10 @@ func (tr *tableTracker) noteCreated(id tableID, orReplace bool) {
 	mayOmit := tr.set.TableEvents || workingName.MatchString(id.name)
 	if mayOmit && isNamedByTool(id, tr.hasOriginal) || tr.set.TableEvents && tr.isSentry(id) {
 		tr.setWorkingCopy(id, true)
+	} else if again && tr.set.Shape.Stream && tr.set.TableEvents && tr.set.SkipTruncate {
+		tr.recreated = append(tr.recreated, id)
 	} else if again {
-		tr.emptyCopies(id, "was dropped and created again")
+		tr.emptyCopies(id, connectors.CauseCreatedAgain)
 	}
 }
 

@@ -71,6 +71,9 @@ func (s *stream) describeRelation(ctx context.Context, oid uint32) error {
 	if s.shapes[oid] = sh; !s.snap.NeedsDescription(sh.id, sh.handle, sh.table) {
 		return nil
 	}
+	if err := s.dropPredecessor(ctx, sh); err != nil {
+		return err
+	}
 	d := sh.description()
 	d.Definition = &connectors.TableDefinition{Dialect: "postgres"}
 	described, last := s.snap.Columns(sh.handle)
@@ -142,10 +145,14 @@ func (s *stream) noteVanished(v *survey, isOtherServer bool) {
 }
 
 // announceSurvey drops and describes the tables of unannounced.
-func (s *stream) announceSurvey(v *survey) {
+func (s *stream) announceSurvey(changes []tableChange, v *survey) {
 	dropped, unknown := s.unannounced(v)
+	var names map[string]tableID
+	if len(dropped) > 0 {
+		names = s.snap.Described(v.described)
+	}
 	for _, handle := range dropped {
-		s.snap.Drop(handle)
+		s.announceDrop(names[handle], handle, changes, v)
 	}
 	for _, id := range unknown {
 		s.snap.Altered(id)

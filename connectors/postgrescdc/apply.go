@@ -145,7 +145,9 @@ func (s *stream) applySurvey(ctx context.Context, v *survey) error {
 	}
 	s.adopted = v.number
 	expected := s.snap.Expected()
-	for _, c := range s.known.compare(v) {
+	changes := s.known.compare(v)
+	s.judgeDrops(changes, v)
+	for _, c := range changes {
 		if c.now != nil {
 			s.snap.Altered(c.id)
 			s.followSchema(&c.now.tableState, v)
@@ -159,7 +161,7 @@ func (s *stream) applySurvey(ctx context.Context, v *survey) error {
 		}
 	}
 	s.lastChanges = v.changes
-	s.announceSurvey(v)
+	s.announceSurvey(changes, v)
 	s.known.prune(v)
 	s.partitions.Store(new(s.known.partitions()))
 	if s.inTxn {

@@ -71,6 +71,8 @@ func (c *content) differs(other content) bool {
 type watched struct {
 	// IsNew means that the table was created while the connector ran, and awaits its first read.
 	IsNew bool `json:"new,omitempty"`
+	// IsRecreated means that the table has the name of a dropped one, and awaits its load.
+	IsRecreated bool `json:"recreated,omitempty"`
 	// Content is the digest of the last read and the later inserts, or nil if that is unknown.
 	Content *content `json:"content,omitempty"`
 	// Changes is the result of changeCounts at the last read. With HasLeft, it is that from before
@@ -249,7 +251,7 @@ func (s *stream) judgeReload(id tableID, e *connectors.TableEvent) {
 		e.Cause = ""
 	}
 	if e.For == "" { // otherwise not all sinks read the event
-		e.Cause, w.Missed = cmp.Or(w.Missed, e.Cause), ""
+		e.Cause, w.Missed, w.IsRecreated = cmp.Or(w.Missed, e.Cause), "", false
 	}
 	if known != nil && !slices.Contains(known.Via, viaPolls) && w.Missed == "" {
 		delete(s.known.Watched, known.OID)

@@ -39,6 +39,10 @@ type tableChange struct {
 	unlocked bool
 	// delivered means that the log had changes under the name of a created table.
 	delivered bool
+	// renamed means that the table was captured under another name until now.
+	renamed bool
+	// truncated means that the targets of events get or have got a truncation of the earlier table.
+	truncated bool
 }
 
 // lacks adds a cause. The first cause that leaves rows behind is reported, or else the first of all.
@@ -58,6 +62,7 @@ func (k *knownTables) compare(v *survey) []tableChange {
 		}
 		c := tableChange{id: now.id(), old: k.byName[now.id()], now: now}
 		present[c.id] = true
+		c.renamed = k.byOID[now.OID] != nil && k.byOID[now.OID] != c.old
 		switch {
 		case c.old == nil:
 			c.kind, c.unlocked = tableCreated, true
@@ -97,7 +102,9 @@ func (k *knownTables) compare(v *survey) []tableChange {
 // next returns the state to remember after the change.
 func (c *tableChange) next() *tableState {
 	if c.kind == tableDropped {
-		return &tableState{Schema: c.old.Schema, Name: c.old.Name, OID: c.old.OID, Key: c.old.Key, Gone: true}
+		return &tableState{
+			Schema: c.old.Schema, Name: c.old.Name, OID: c.old.OID, Key: c.old.Key, Gone: true, Truncated: c.truncated,
+		}
 	}
 	t := c.now.tableState
 	if c.kind != tableAltered {

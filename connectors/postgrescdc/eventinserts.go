@@ -26,6 +26,7 @@ func (s *stream) routeChange(ctx context.Context, kind byte) error {
 		}
 		return nil
 	case kind != 'I':
+		s.noteOmitted(oid)
 		return s.rowChange(ctx, kind)
 	}
 	isUnpublished := s.isUnpublished(oid)
@@ -101,7 +102,10 @@ func (s *stream) routeTruncation(m truncateMsg) error {
 	for _, oid := range m.relations {
 		switch sh := s.shapes[oid]; {
 		case s.known.isNew(oid):
-		case sh == nil || !sh.feedsEvents || !s.isUnpublished(oid):
+		case sh == nil || !sh.feedsEvents:
+			published = append(published, oid)
+		case !s.isUnpublished(oid):
+			s.noteOmitted(oid)
 			published = append(published, oid)
 		case !s.muted && s.snap.EmptiedPolled(sh.id, sh.description(), s.txnID()):
 			s.emitted()

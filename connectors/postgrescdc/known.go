@@ -47,6 +47,8 @@ type tableState struct {
 
 	// Gone means that the name no longer belongs to a captured table. Its copies may still exist.
 	Gone bool `json:"gone,omitempty"`
+	// Truncated means that the targets of events have got a truncation when the table went.
+	Truncated bool `json:"truncated,omitempty"`
 	// Former are the names of earlier columns, whose values the copies may still have.
 	Former []string `json:"former,omitempty"`
 	// Owed is the cause of a snapshot that waits until the user may read the table.

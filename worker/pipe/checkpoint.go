@@ -108,7 +108,7 @@ func (k *checkpoint) check(ctx context.Context, m *kafka.Fetched) (*Outcome, err
 	if err := k.book.load(ctx); err != nil {
 		return nil, err
 	}
-	if e != nil && e.Sample == nil {
+	if e != nil && (e.Sample == nil || e.Kind == connectors.TableDropped) {
 		for i := 0; i < len(k.steps) && e.Kind == connectors.TableDropped; i++ {
 			k.book.Drop(&k.steps[i].Step, seen.Name)
 		}

@@ -85,7 +85,7 @@ func OpensTransaction(m *kafka.Fetched) bool {
 	}
 	if tableevent.Is(m) {
 		e := eventOf(m)
-		return e != nil && e.Empties()
+		return e != nil && e.RemovesRows()
 	}
 	return !tableevent.Has(m.Headers, tableevent.SnapshotHeader) && !tableevent.Has(m.Headers, deadletter.ReplayedHeader)
 }

@@ -99,7 +99,7 @@ func rowsOf(in []kafka.Fetched, samples bool) (rows []kafka.Fetched, origins []i
 func sampleMarkOf(e *tableevent.Event) string {
 	isNew := e.New && e.Kind == connectors.TableDescribed && e.Reload == ""
 	switch {
-	case e.Empties():
+	case e.RemovesRows():
 		return tableevent.SampleOfTruncation
 	case e.Kind != connectors.TableReloadEnded && !e.EndsHiddenReload && !isNew:
 		return "true"

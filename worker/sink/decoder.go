@@ -208,7 +208,7 @@ func (d *rowDecoder) readEventOutcome(r *rows, m kafka.Fetched, o *pipe.Outcome,
 		m.Key, m.Value, m.Headers = nil, o.Records[0].Value, o.Records[0].Headers
 		return d.read(r, m, m.Topic)
 	case o.Action != pipe.Fail:
-	case d.Settings.Truncations && e.event.Empties():
+	case d.Settings.Truncations && e.event.RemovesRows():
 		e.hasMessage = true
 		return d.readMade(r, &m, o)
 	default:
@@ -230,7 +230,7 @@ func (d *rowDecoder) readTableEvent(r *rows, m *kafka.Fetched, at int) error {
 	if inner.Topic != m.Topic {
 		e.sample.Origin = m.Topic
 	}
-	if d.follows && !d.Settings.Events && event.Sample != nil {
+	if d.follows && !d.Settings.Events && event.Sample != nil && !event.Truncates {
 		var own rows
 		_, e.problem = d.read(&own, event.Sample.Row(inner), m.Topic)
 		if connectors.IsRetriable(e.problem) {

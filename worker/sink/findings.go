@@ -108,9 +108,28 @@ func (f *tableFindings) noteTruncation(
 	defer f.mu.Unlock()
 	f.load(ctx)
 	found.Source = e.Connector
-	f.store(ctx, partitionNote(tp)+e.Origin+"/"+e.Name+truncatedNote, found)
+	table := partitionNote(tp) + e.Origin + "/" + e.Name
+	if e.Kind != connectors.TableDropped {
+		f.store(ctx, table+truncatedNote, found)
+		return ctx.Err()
+	}
+	f.store(ctx, table+droppedNote, found)
+	drops := slices.DeleteFunc(slices.Collect(maps.Keys(f.found)), func(name string) bool {
+		return !strings.HasSuffix(name, droppedNote)
+	})
+	if len(drops) > droppedNotesMax {
+		byTime := func(a, b string) int { return cmp.Compare(f.found[a].Message, f.found[b].Message) }
+		f.store(ctx, slices.MinFunc(drops, byTime), nil)
+	}
 	return ctx.Err()
 }
+
+// droppedNote is truncatedNote for a drop. An application can keep dropping tables with new names,
+// so only the last ones stay (I8).
+const (
+	droppedNote     = "/dropped"
+	droppedNotesMax = 32
+)
 
 // lostValuesNote ends the name of the note of noteLostValues.
 const lostValuesNote = "/lost-values"

@@ -14,6 +14,9 @@ import (
 // brings these changes back.
 func (l *loop) noteMissed(ctx context.Context, tp kafka.TopicPartition, m *kafka.Fetched, e *tableEvent) error {
 	event := l.tables.ownEvent(*e.event)
+	if event.Truncates {
+		event.Cause = "was dropped"
+	}
 	found := &connectors.Finding{
 		Code: connectors.CodeChangesMissed, Table: event.Name,
 		Message: fmt.Sprintf("Before %s, table %s %s. The target has got no changes for that",
@@ -26,18 +29,28 @@ func (l *loop) noteMissed(ctx context.Context, tp kafka.TopicPartition, m *kafka
 				" have lacked its changes")
 		}
 	}
+	if event.Truncates {
+		if err := l.findings.set(ctx, tp, &event.TableEvent, nil); err != nil {
+			return err
+		}
+	}
 	switch {
-	case event.Empties() && !e.hasMessage:
+	case event.RemovesRows() && !e.hasMessage:
 		found.Code = connectors.CodeTruncationOmitted
 		return l.findings.noteTruncation(ctx, tp, &event.TableEvent, found)
-	case event.Empties() && l.Settings.TruncationsUnhandled:
+	case event.RemovesRows() && l.Settings.TruncationsUnhandled:
 		found.Fix = "let the function handle the operation truncate, and give its target truncations: send. " +
 			"If it needs no truncations, set truncations: omit"
 		return l.findings.noteTruncation(ctx, tp, &event.TableEvent, found)
 	case event.Kind != connectors.TableReloadEnded:
 		return l.findings.set(ctx, tp, &event.TableEvent, nil)
-	case event.Cause == "" || event.Cause == connectors.CauseNewCascades || event.EndsTruncation():
+	case event.Cause == "" || event.EndsTruncation():
 		return nil
+	case event.Cause == connectors.CauseNewCascades || event.Cause == connectors.CauseCreatedAgain:
+		return nil
+	case event.Cause == connectors.CauseLostPartition && !l.Settings.Truncations: // its readers keep such rows
+		found.Code = connectors.CodeTruncationOmitted
+		return l.findings.noteTruncation(ctx, tp, &event.TableEvent, found)
 	}
 	return l.findings.set(ctx, tp, &event.TableEvent, found)
 }

@@ -139,7 +139,7 @@ func (l *loop) route(ctx context.Context, m *kafka.Message) error {
 
 // addEvent adds a table event whose table has the given topic.
 func (s *stream) addEvent(b *bundle, topic string, e *tableevent.Event) error {
-	e.Partitions, s.open = 1, s.open || e.Empties()
+	e.Partitions, s.open = 1, s.open || e.RemovesRows()
 	headers, err := e.Encode()
 	if err != nil {
 		return err

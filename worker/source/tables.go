@@ -44,6 +44,11 @@ func (l *loop) addTableEvent(ctx context.Context, b *bundle, r *record.Record, f
 	}
 	if keep && err == nil && e.Kind != connectors.TableDropped {
 		e.Sample, err = l.encodeSample(&sample)
+	} else if keep && err == nil && e.Truncates {
+		// Copies need the drop even without a sample. Targets of events then report the truncation.
+		if e.Sample, err = l.encodeSample(&sample); err != nil && !connectors.IsRetriable(err) {
+			e.Sample, err = nil, nil
+		}
 	}
 	if keep && err == nil && e.Kind == connectors.TableReloadEnded {
 		l.SetFindings("table events " + e.Name)

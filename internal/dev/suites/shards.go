@@ -328,6 +328,7 @@ var pipelineShards = []suite{
 			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
 			TestTruncationsReachReceivers TestEventsOfUnpublishedTables TestEventsOfNewTables
 			TestFailedLookUpWritesNoNull TestFailedLookUpInOtherTargets
+			TestDropsReachReceivers TestPartitionsAskOnlyAfterALoss
 			TestTruncationInAllPartitions TestKeyOfSharedStep TestURLsArriveAsWritten
 			TestTraceMissingRow TestTraceUnsentMail TestTraceThroughSteps TestBusyReceivers TestQueuesDown
 			TestRejectedRows TestManyRejectedRows TestSkipForOneTarget TestCopyLacksSkippedChange`},

@@ -20,7 +20,7 @@ const Header = "millrace.table"
 type Event struct {
 	connectors.TableEvent
 	// Sample is an invented row of the table, as the source's transforms and converters write it. It is nil for a
-	// dropped table.
+	// dropped table, unless the event Truncates.
 	Sample *Sample `json:"sample,omitempty"`
 	// Added names the fields of Sample that have the value which older rows got for an added column.
 	Added []string `json:"added,omitempty"`
@@ -82,6 +82,10 @@ func (s *Sample) Row(m kafka.Fetched) kafka.Fetched {
 // Empties reports whether the event stands for the removal of all rows. It is then a change like any other, and belongs
 // to a transaction of the source.
 func (e *Event) Empties() bool { return e.Kind == connectors.TableReloadBegun && e.Cause != "" }
+
+// RemovesRows reports whether targets of events get a truncation for the event. It then belongs to a
+// transaction of the source.
+func (e *Event) RemovesRows() bool { return e.Empties() || e.Truncates }
 
 // EndsTruncation reports whether the event follows one for which Empties is true.
 func (e *Event) EndsTruncation() bool {

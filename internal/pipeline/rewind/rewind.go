@@ -71,7 +71,7 @@ func opensTransaction(m *kafka.Fetched) bool {
 	if tableevent.Is(m) {
 		_, isOmission := tableevent.OmissionOf(m)
 		e, err := tableevent.Decode(m)
-		return isOmission || err == nil && e.Empties()
+		return isOmission || err == nil && e.RemovesRows()
 	}
 	return !tableevent.Has(m.Headers, tableevent.SnapshotHeader)
 }

@@ -105,7 +105,7 @@ func (s Search) isChange(m *kafka.Fetched, table string) bool {
 	}
 	if tableevent.Is(m) {
 		event, err := tableevent.Decode(m)
-		return err != nil || event.Empties()
+		return err != nil || event.RemovesRows()
 	}
 	isLoaded := tableevent.OriginOf(m.Headers) != tableevent.OriginLog
 	return (m.Value != nil || m.Key != nil && table != "") && (!isLoaded || !s.SkipsLoads)

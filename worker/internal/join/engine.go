@@ -315,6 +315,14 @@ func (g *engine) followEvent(ctx context.Context, m *kafka.Fetched, inputs []*in
 	if err != nil {
 		return err
 	}
+	// The state keeps the rows of a drop or a lost partition until a reload, whose results no
+	// target of events gets. So these must ask.
+	if e.Truncates {
+		e.Truncates, e.Sample = false, nil
+	}
+	if e.Cause == connectors.CauseCreatedAgain || e.Cause == connectors.CauseLostPartition {
+		e.Cause += ", which changes the results of a join or sum"
+	}
 	for _, in := range g.inputs {
 		switch {
 		case slices.Contains(inputs, in):

@@ -101,6 +101,27 @@ func (n *Snapshot[K, P, T]) DescribeNow(id K, d Description) { n.describer.Descr
 // Drop announces that the table with a handle no longer exists.
 func (n *Snapshot[K, P, T]) Drop(handle string) { n.describer.Drop(handle) }
 
+// DropRows is Drop for a table that the source has dropped under the name id. Targets of events get
+// a truncation, as a change of the given transaction.
+func (n *Snapshot[K, P, T]) DropRows(id K, handle, transaction string) {
+	n.describer.DropRows(id, handle, transaction)
+}
+
+// HandleOf returns the handle of the table that the sinks know by a name, or "".
+func (n *Snapshot[K, P, T]) HandleOf(id K) string {
+	if e := n.announcer.told.byName[id.String()]; e != nil && !e.Missing {
+		return e.Handle
+	}
+	return ""
+}
+
+// IsUnused reports whether no target of events has the rows of an earlier table under a name.
+func (n *Snapshot[K, P, T]) IsUnused(id K) bool {
+	told := n.announcer.told
+	vacant := told.byHandle[vacantPrefix+id.String()]
+	return told.byName[id.String()] == nil && (vacant == nil || vacant.Truncated)
+}
+
 // Described returns the names of the tables whose description has not changed since a Version, by
 // their handles.
 func (n *Snapshot[K, P, T]) Described(version uint64) map[string]K {

@@ -111,6 +111,9 @@ func (n *tableDescriber[K, P]) describe(id K, d *Description, force bool) {
 	if !known {
 		e.Unloaded = cause == "" && n.loads.awaitsFirstLoad(id)
 	}
+	if a.Options.Shape.Stream {
+		a.told.keepShape(e, d.Shape)
+	}
 	next, layout := e.define(d), a.layout(d.Shape)
 	key := a.Options.Extension.KeyIDs(d.Shape, &next)
 	if known {
@@ -263,6 +266,25 @@ func (n *tableDescriber[K, P]) Drop(handle string) {
 	if e := n.announcer.told.byHandle[handle]; e != nil {
 		n.dropEntry(e, "")
 		n.announcer.told.remove(e)
+	}
+}
+
+// DropRows implements Snapshot.DropRows.
+func (n *tableDescriber[K, P]) DropRows(id K, handle, transaction string) {
+	a := n.announcer
+	// Under an earlier name, the rows may be those of the table that has taken it, as in a swap.
+	e := a.told.byHandle[handle]
+	if e == nil || e.table() != id.String() || e.Shape == nil {
+		n.Drop(handle)
+		return
+	}
+	shape := *e.Shape
+	shape.Envelope = a.Envelope
+	n.Drop(handle)
+	records := a.Batch().Records
+	if drop, ok := records[len(records)-1].Value.(*connectors.TableEvent); ok {
+		drop.Table, drop.Truncates, drop.Transaction = &shape, true, transaction
+		a.told.byHandle[vacantPrefix+id.String()].Truncated = true
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,6 +48,10 @@ type entry struct {
 	Former *entry `json:"former,omitempty"`
 	// LastNames are the columns of a vacant name. Such an entry is Missing, and has no table.
 	LastNames []string `json:"last_names,omitempty"`
+	// Truncated means that the targets of events have got a truncation for the vacant name.
+	Truncated bool `json:"truncated,omitempty"`
+	// Shape is that of the last description in a stream. A drop needs it for its sample row.
+	Shape *record.Table `json:"shape,omitempty"`
 
 	page int
 	// version is the directory's version after the entry's last change.
@@ -111,6 +116,18 @@ func (d *directory) remove(e *entry) {
 
 func (d *directory) changed(e *entry) {
 	e.version, e.admitted, d.dirty[e.page], d.children = d.version.Add(1), nil, true, nil
+}
+
+// keepShape stores the shape of an entry's table. That alone does not outdate a lookup.
+func (d *directory) keepShape(e *entry, t *record.Table) {
+	shape := *t
+	shape.Envelope, shape.Columns = nil, slices.Clone(t.Columns)
+	for i := range shape.Columns {
+		shape.Columns[i].Added, shape.Columns[i].Filled = false, nil // a Datum has no JSON
+	}
+	if !reflect.DeepEqual(e.Shape, &shape) {
+		e.Shape, d.dirty[e.page] = &shape, true
+	}
 }
 
 // appendNotes appends the pages that have changed since the last call.

@@ -62,13 +62,15 @@ func (n *rowExtender[K, P]) extendEvent(e *connectors.TableEvent) (err error) {
 	if a.rows != nil {
 		n.reloads.followNumbers(*e)
 	}
-	if e.Table == nil || e.Kind == connectors.TableDropped {
+	if e.Table == nil || e.Kind == connectors.TableDropped && !e.Truncates {
 		return nil
 	}
 	if e.Kind != connectors.TableDescribed {
 		delete(n.numbers, a.ID(e.Table.Database, e.Table.Name))
 	}
-	e.Definition = a.Options.Extension.Definition(e.Table, e.Definition)
+	if !e.Truncates {
+		e.Definition = a.Options.Extension.Definition(e.Table, e.Definition)
+	}
 	e.Table, err = a.Options.Extension.Table(e.Table)
 	return err
 }

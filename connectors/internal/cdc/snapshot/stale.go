@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"cmp"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -57,11 +56,14 @@ func (n *staleTables[K]) Unread(id K, cause string) {
 	n.markStale(id.String(), Stale{Cause: cause, Unread: true})
 }
 
+// mildCauses are the causes for which some targets of events do not ask, the mildest first.
+var mildCauses = []string{"", connectors.CauseNewCascades, connectors.CauseCreatedAgain, connectors.CauseLostPartition}
+
 // graverCause returns the cause of a reload that has two. That is the earlier one, unless it is
-// only a precaution, which would hide a loss from the targets of events.
+// milder, and so would hide a loss from the targets of events.
 func graverCause(earlier, later string) string {
-	if earlier == "" || earlier == connectors.CauseNewCascades {
-		return cmp.Or(later, earlier)
+	if at := slices.Index(mildCauses, earlier); at >= 0 && !slices.Contains(mildCauses[:at], later) {
+		return later
 	}
 	return earlier
 }

@@ -1,0 +1,89 @@
+package pipelinetest
+
+import (
+	"fmt"
+	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/millrace/millrace/internal/dev/testkit"
+)
+
+// A drop empties a receiver's table, and asks nobody. A rename or a swap leaves the rows alone.
+func TestDropsReachReceivers(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	for _, kind := range []string{"postgres", "all tables", "mariadb"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			var source *database
+			var params string
+			if kind == "all tables" {
+				source = postgresDatabase(t, "REPLICATION SUPERUSER")
+				params = "?publication.autocreate.mode=disabled&publication.name=pub"
+			} else {
+				source = sourceServer(t, kind)(t)
+			}
+			r := tableRun{node: startNode(t), source: source, tg: newTarget(t, "postgres", source)}
+			create := func(table string, n int) {
+				r.write("CREATE TABLE "+table+" (n int PRIMARY KEY)",
+					fmt.Sprintf("INSERT INTO %s VALUES (%d)", table, n))
+			}
+			for _, table := range []string{"gone", "later", "again", "renamed", "swapped", "staged"} {
+				create(table, 1)
+			}
+			if kind == "all tables" {
+				r.write("CREATE PUBLICATION pub FOR ALL TABLES")
+			}
+			events, url := httpInbox(t)
+			r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: %q}], steps: [{mapping: 'row.n > 0'}],
+				targets: [{name: copy, url: %q}, {name: http, url: %q}]}`, source.url()+params, r.tg.url, url))
+			r.wait("copy")
+			r.write("DROP TABLE later")
+			r.wait("copy")
+			create("later", 2)
+			r.write("DROP TABLE again")
+			create("again", 2)
+			r.write("ALTER TABLE renamed RENAME TO other")
+			r.wait("copy")
+			r.write("ALTER TABLE other RENAME TO renamed")
+			r.wait("copy")
+			r.Kill() // the next task knows the table only from its notes
+			r.write("DROP TABLE gone",
+				"ALTER TABLE swapped RENAME TO old", "ALTER TABLE staged RENAME TO swapped", "DROP TABLE old",
+				"ALTER TABLE renamed RENAME TO other", "INSERT INTO other VALUES (2)",
+				"ALTER TABLE other RENAME TO renamed", "INSERT INTO renamed VALUES (3)")
+			r.start()
+			r.wait("copy")
+			for table, want := range map[string][]string{
+				"gone": {"TRUNCATE"}, "later": {"TRUNCATE", "INSERT 2"}, "again": {"TRUNCATE", "INSERT 2"},
+				"renamed": {"INSERT 3"}, "other": {"INSERT 2"}, "swapped": nil, "staged": nil,
+			} {
+				requireChanges(t, "table "+table, receivedChanges(t, events, table, "n"), want...)
+			}
+			awaitRows(t, r.tg.sql, "SELECT n FROM later", "2")
+			awaitRows(t, r.tg.sql, "SELECT n FROM again", "2")
+			awaitRows(t, r.tg.sql, "SELECT n FROM renamed ORDER BY n", "1", "2", "3")
+			r.requireNothingMissed()
+		})
+	}
+	t.Run("mongodb", func(t *testing.T) {
+		t.Parallel()
+		server := testkit.MongoDB(t)
+		db, r := server.Database(t), tableRun{node: startNode(t)}
+		insert := func(id int) {
+			_, err := db.Collection("t").InsertOne(t.Context(), bson.M{"_id": id})
+			check(t, err)
+		}
+		insert(1)
+		events, url := httpInbox(t)
+		r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: %q}], targets: [{url: %q}]}`,
+			mongoURL(t, server, db), url))
+		r.wait("copy")
+		check(t, db.Collection("t").Drop(t.Context()))
+		insert(2)
+		r.wait("copy")
+		requireChanges(t, "the endpoint", receivedChanges(t, events, "t", "_id"), "TRUNCATE", "INSERT 2")
+		r.requireNothingMissed()
+	})
+}
