@@ -56,9 +56,9 @@ func (h *history) alter(n *ast.AlterTableStmt, db string) ([]tableChange, error)
 		case ast.AlterTableImportTablespace, ast.AlterTableImportPartitionTablespace:
 			change.unlogged, change.gains = "IMPORT TABLESPACE", true
 		case ast.AlterTableTruncatePartition:
-			change.unlogged = "TRUNCATE PARTITION"
+			change.unlogged, change.losesPartition = "TRUNCATE PARTITION", true
 		case ast.AlterTableDropPartition:
-			change.unlogged = "DROP PARTITION"
+			change.unlogged, change.losesPartition = "DROP PARTITION", true
 		default:
 		}
 		if s.Tp == ast.AlterTableRenameTable {

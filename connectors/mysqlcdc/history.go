@@ -20,6 +20,8 @@ type tableChange struct {
 	// unlogged says what has changed rows without row events; gains: rows have come.
 	unlogged string
 	gains    bool
+	// losesPartition means that unlogged only removes the rows of partitions.
+	losesPartition bool
 	// reused are columns whose names others had before, and renamed those that have got a new one.
 	reused, renamed []string
 	// unfilled are other columns whose values in existing rows no event contains.

@@ -180,6 +180,9 @@ func (tr *tableTracker) noteRows(c *tableChange) {
 		return
 	}
 	cause := "was changed by " + c.unlogged + ", which logs no rows"
+	if c.losesPartition {
+		cause = connectors.CauseLostPartition
+	}
 	tr.snap.Replace(c.id, cause)
 	if c.gains {
 		tr.snap.Reread(c.id, cause)

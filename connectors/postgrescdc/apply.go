@@ -33,6 +33,9 @@ func (s *stream) restoreTables(stored *knownTables, v *survey, p *position) erro
 		}
 	}
 	s.partitions.Store(new(s.known.partitions()))
+	if v.horizon > 0 { // notePartitions needs a survey from after the creation of the slot
+		signal(s.wake)
+	}
 	return nil
 }
 
@@ -68,12 +71,16 @@ func (s *stream) adopt(ctx context.Context, v *survey) error {
 	}
 	var changes []tableChange
 	var news bool
+	var horizon int64
 	if err := s.snap.Do(ctx, func() {
-		changes = s.known.compare(v)
+		changes, horizon = s.known.compare(v), s.known.Horizon
 		news = len(changes)+len(v.expected)+len(s.known.Sightings)+len(s.known.Truncated) > 0 || v.newest > s.known.Newest
 		dropped, unknown := s.unannounced(v)
 		if news = news || len(dropped)+len(unknown)+len(s.known.Routed) > 0; !news {
 			s.adopted, s.lastChanges = max(s.adopted, v.number), v.changes
+			if s.adopted == v.number {
+				s.known.notePartitions(v)
+			}
 		}
 	}); err != nil || !news {
 		return err
@@ -84,6 +91,9 @@ func (s *stream) adopt(ctx context.Context, v *survey) error {
 		return err
 	}
 	defer c.close()
+	if err := v.findSurvivors(ctx, c, changes, horizon); err != nil {
+		return err
+	}
 	waiting := slices.Clone(v.expected)
 	for _, change := range changes {
 		if change.unlocked && change.cause != "" && s.set.ReadsNew() && !slices.Contains(waiting, change.id) {
@@ -162,6 +172,7 @@ func (s *stream) applySurvey(ctx context.Context, v *survey) error {
 	}
 	s.lastChanges = v.changes
 	s.announceSurvey(changes, v)
+	s.known.notePartitions(v)
 	s.known.prune(v)
 	s.partitions.Store(new(s.known.partitions()))
 	if s.inTxn {

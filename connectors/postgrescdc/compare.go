@@ -39,6 +39,8 @@ type tableChange struct {
 	unlocked bool
 	// delivered means that the log had changes under the name of a created table.
 	delivered bool
+	// lostPartition means that the rows of a partition may have vanished.
+	lostPartition bool
 	// renamed means that the table was captured under another name until now.
 	renamed bool
 	// truncated means that the targets of events get or have got a truncation of the earlier table.
@@ -74,6 +76,9 @@ func (k *knownTables) compare(v *survey) []tableChange {
 		case c.old.OID != now.OID:
 			c.kind, c.unlocked = tableReplaced, true
 			c.lacks(true, "was replaced by another table")
+		case c.old.Gone && c.renamed && v.followsRenames && k.wasCaptured(now.OID):
+			c.kind, c.unlocked = tableReplaced, true
+			c.lacks(false, "has got its earlier name again")
 		case c.old.Gone:
 			c.kind, c.unlocked = tableReplaced, true
 			c.lacks(true, "was not captured for some time")
@@ -157,6 +162,11 @@ func (k *knownTables) logged(t *surveyed) bool {
 	return !seen.Renamed && !seen.Reshaped && seen.Name == t.id().String()
 }
 
+// wasCaptured reports whether all changes of a table since the last survey had captured names.
+func (k *knownTables) wasCaptured(oid uint32) bool {
+	return k.Sightings[oid] == nil || k.Sightings[oid].Captured
+}
+
 // causeRepublished is stored in offsets.
 const causeRepublished = "left the publication and joined it again, or got another row filter or column list"
 
@@ -174,33 +184,15 @@ func (k *knownTables) compareRows(c *tableChange, v *survey) {
 	}
 	if seen := k.Sightings[now.OID]; seen != nil {
 		if same := seen.Name == c.id.String(); same && seen.Renamed || !same && v.saw(seen) {
-			c.lacks(true, "had changes under another name")
+			c.lacks(!v.followsRenames || !k.wasCaptured(now.OID), "had changes under another name")
 		}
 	}
-	for oid, part := range old.Parts {
-		if now.Parts[oid].Path != part.Path {
-			c.lacks(true, "lost a partition")
-		}
-	}
-	for oid, seen := range k.Routed {
-		if seen.Root != now.OID || !v.saw(seen) {
-			continue
-		}
-		if loaded, measured := now.loaded[oid]; now.Parts[oid] == (partState{}) || measured && !loaded {
-			c.lacks(true, "got a partition, and lost it or its rows again")
-		}
-	}
-	for oid, loaded := range now.loaded {
-		if _, had := old.Parts[oid]; loaded && !had {
-			c.lacks(false, "got a partition that had rows")
-		}
-	}
+	k.comparePartitions(c, v)
 	if _, truncated := k.Truncated[now.OID]; truncated || !c.rewritten() || c.redefined() {
 		return
 	}
 	switch {
-	case len(now.Parts) > 0: // the log has no truncations of single partitions
-		c.lacks(true, "has a partition that was truncated or rewritten")
+	case len(now.Parts) > 0:
 	case !v.info.pub.truncs || v.info.version < 110000:
 		c.lacks(true, "was truncated or rewritten, and the publication sends no truncations")
 	case old.Toast != now.Toast && !slices.ContainsFunc(now.Via, listsTable):

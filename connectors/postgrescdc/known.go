@@ -104,6 +104,8 @@ type sighting struct {
 	// Renamed and Reshaped mean that earlier changes had another name, or columns that were not just fewer.
 	Renamed  bool `json:"renamed,omitempty"`
 	Reshaped bool `json:"reshaped,omitempty"`
+	// Captured means that the config captures all these names.
+	Captured bool `json:"captured,omitempty"`
 	// Root is the published table above a partition.
 	Root uint32 `json:"root,omitempty"`
 	// At and XID are the commit position and the id of the transaction.
@@ -126,6 +128,10 @@ type knownHead struct {
 	Inserts subscription        `json:"inserts,omitzero"`
 	Watched map[uint32]*watched `json:"watched,omitempty"`
 	Unsent  unsentRows          `json:"unsent,omitzero"`
+	// Unused has the partitions that were empty at a survey, and have got no change since. Horizon is
+	// the result of horizonSQL at a survey that has found the known files.
+	Unused  map[uint32]bool `json:"unused,omitempty"`
+	Horizon int64           `json:"horizon,omitempty"`
 	// Buckets has a bit for each bucket that is stored.
 	Buckets uint32 `json:"buckets"`
 }
@@ -145,6 +151,8 @@ type knownTables struct {
 	knownHead
 	byName map[tableID]*tableState
 	byOID  map[uint32]*tableState // without the gone ones
+	// used has the partitions that have got changes in this task. The log names each only once.
+	used map[uint32]*sighting
 	// revision counts the snapshots that changes have caused, and is part of the offset. Without exactly-once support a
 	// note can be stored without its offset; the revision then shows that the request is lost.
 	revision uint64
@@ -156,7 +164,7 @@ type knownTables struct {
 func newKnownTables() *knownTables {
 	return &knownTables{
 		Sightings: map[uint32]*sighting{}, Routed: map[uint32]*sighting{}, Truncated: map[uint32]lsn{},
-		byName: map[tableID]*tableState{}, byOID: map[uint32]*tableState{},
+		byName: map[tableID]*tableState{}, byOID: map[uint32]*tableState{}, used: map[uint32]*sighting{},
 	}
 }
 
@@ -189,7 +197,7 @@ func (k *knownTables) sight(m *relationMsg, captured bool, at lsn, xid uint32) b
 	if old == nil && (known != nil && known.id() == id || known == nil && !captured && m.id <= k.Newest) {
 		return false
 	}
-	now := &sighting{Name: id.String(), At: at, XID: xid}
+	now := &sighting{Name: id.String(), Captured: captured && (old == nil || old.Captured), At: at, XID: xid}
 	for _, c := range m.columns {
 		now.Columns = append(now.Columns, c.name)
 	}
@@ -201,11 +209,17 @@ func (k *knownTables) sight(m *relationMsg, captured bool, at lsn, xid uint32) b
 	return captured || known != nil
 }
 
-// route notes that a change of a table has gone to a partition.
-func (k *knownTables) route(root, partition uint32, at lsn, xid uint32) {
+// route notes that a change of a table has gone to a partition, and reports whether that was unused.
+func (k *knownTables) route(root, partition uint32, at lsn, xid uint32) (wasUnused bool) {
+	k.used[partition] = &sighting{Root: root, At: at, XID: xid}
 	if t := k.byOID[root]; t == nil || t.Parts[partition] == (partState{}) {
-		k.Routed[partition], k.headDirty = &sighting{Root: root, At: at, XID: xid}, true
+		k.Routed[partition], k.headDirty = k.used[partition], true
 	}
+	if wasUnused = k.Unused[partition]; wasUnused {
+		delete(k.Unused, partition)
+		k.headDirty = true
+	}
+	return wasUnused
 }
 
 func startsWith(list, prefix []string) bool {

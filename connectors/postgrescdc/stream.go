@@ -441,7 +441,9 @@ func (s *stream) logical(ctx context.Context, start lsn, kind byte, body []byte)
 		}
 		// Before a partition's first change, the log has the relations of the published table and of the partition.
 		if s.lastRelation != 0 && s.lastRelation != s.row.relation {
-			s.known.route(s.row.relation, s.lastRelation, s.txn.final, s.txn.xid)
+			if s.known.route(s.row.relation, s.lastRelation, s.txn.final, s.txn.xid) {
+				signal(s.wake) // only rows from before a survey can tell VACUUM FULL from a truncation
+			}
 		}
 		if len(s.outdated) > 0 && s.outdated[s.row.relation] {
 			if err := s.relation(ctx, []byte(s.shapes[s.row.relation].body)); err != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 // survey is one consistent reading of the catalog and the publication. It needs no privileges. Of the user's tables it
-// locks only partitions that were attached, to read their size.
+// locks only partitions that were attached or seem empty, to read their size.
 type survey struct {
 	info     *serverInfo
 	problems cdc.Refusals // of the server and the publication
@@ -36,6 +36,13 @@ type survey struct {
 	inserts uint32
 	// changes has the result of changeCounts for the tables that reach a target of events.
 	changes map[uint32]int64
+	// followsRenames means that the sinks get the changes under all names of a table in one order.
+	followsRenames bool
+	// horizon is the result of horizonSQL, or 0 without partitions. empty has those of isEmptySQL.
+	horizon int64
+	empty   map[uint32]bool
+	// survived has the rewritten partitions that have kept their rows.
+	survived map[uint32]bool
 }
 
 // surveyed is a table of a survey.
@@ -70,7 +77,9 @@ func (s *settings) survey(ctx context.Context, c *conn, known map[uint32]bool) (
 	if err != nil {
 		return nil, err
 	}
-	v := &survey{tables: map[uint32]*surveyed{}}
+	v := &survey{
+		tables: map[uint32]*surveyed{}, empty: map[uint32]bool{}, followsRenames: s.TableEvents && s.Shape.Stream,
+	}
 	if v.from, err = parseLSN(row[0]); err != nil {
 		return nil, err
 	}
@@ -296,17 +305,25 @@ func (v *survey) readPartitions(ctx context.Context, c *conn, oids string, known
 		SELECT o, o, '', true FROM unnest(%s) o
 		UNION ALL SELECT tbl, i.inhrelid, path || '/' || i.xmin::text, native AND %s
 		FROM down JOIN pg_class p ON p.oid=down.oid AND p.relkind='p' JOIN pg_inherits i ON i.inhparent=down.oid)
-		SELECT tbl, c.oid, c.relfilenode, path, native FROM down JOIN pg_class c USING (oid)
-		WHERE c.relkind='r' AND c.oid<>tbl`, oids, inPlaceSQL("i.inhrelid")))
+		SELECT tbl, c.oid, c.relfilenode, path, native, %s FROM down JOIN pg_class c USING (oid)
+		WHERE c.relkind='r' AND c.oid<>tbl`, oids, inPlaceSQL("i.inhrelid"), isEmptySQL))
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+	horizon, err := c.one(ctx, horizonSQL)
 	if err != nil {
 		return err
 	}
+	v.horizon = atoi(horizon[0])
 	for _, r := range rows {
 		t, oid := v.tables[oidOf(r[0])], oidOf(r[1])
 		if t.Parts == nil {
 			t.Parts, t.loaded = map[uint32]partState{}, map[uint32]bool{}
 		}
 		t.Parts[oid] = partState{File: oidOf(r[2]), Path: r[3]}
+		if r[5] != "" {
+			v.empty[oid] = r[5] == "t"
+		}
 		if r[4] == "t" && oidOf(r[2]) == oid || known == nil || known[oid] {
 			continue
 		}

@@ -275,9 +275,20 @@ var migrations = map[string]migration{
 		"CREATE TABLE x_@ PARTITION OF @ FOR VALUES FROM (10) TO (20); INSERT INTO @ VALUES (11,11)",
 	}},
 	"detached": {
-		create: partedTable, change: []string{"ALTER TABLE @ DETACH PARTITION x_@_0"}, finding: "lost a partition",
+		create: partedTable, change: []string{"ALTER TABLE @ DETACH PARTITION x_@_0"}, finding: "rows of a partition",
 	},
-	"partition_truncated": {create: partedTable, change: []string{"TRUNCATE x_@_0"}, finding: "truncated or rewritten"},
+	"partition_truncated": {create: partedTable, change: []string{"TRUNCATE x_@_0"}, finding: "rows of a partition"},
+	"partition_refilled": {create: partedTable, finding: "rows of a partition", change: []string{
+		"TRUNCATE x_@_0; INSERT INTO @ VALUES (3,3)", "VACUUM FULL x_@_0",
+	}},
+	"partition_vacuumed": {create: partedTable, quiet: true, change: []string{"VACUUM FULL x_@_0"}},
+	"empty_partition_dropped": {
+		create: partedTable + "; CREATE TABLE x_@ PARTITION OF @ DEFAULT", quiet: true, change: []string{"DROP TABLE x_@"},
+	},
+	"filled_partition_dropped": {
+		create: partedTable + "; CREATE TABLE x_@ PARTITION OF @ DEFAULT", finding: "rows of a partition",
+		change: []string{"INSERT INTO @ VALUES (11,11)", "DROP TABLE x_@"},
+	},
 	"keyless": {
 		create: keylessOne, quiet: true, change: []string{"ALTER TABLE @ RENAME v TO w"}, finding: "would double its rows",
 	},

@@ -87,3 +87,32 @@ func TestDropsReachReceivers(t *testing.T) {
 		r.requireNothingMissed()
 	})
 }
+
+// Work on partitions that loses no row must not need a person. A target that takes no truncations
+// keeps the rows of a dropped partition anyway.
+func TestPartitionsAskOnlyAfterALoss(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	r := tableRun{node: startNode(t), source: postgresDatabase(t, "REPLICATION")}
+	r.write("CREATE TABLE t (n int PRIMARY KEY) PARTITION BY LIST (n)")
+	for n := range 4 {
+		r.write(fmt.Sprintf("CREATE TABLE t%d PARTITION OF t FOR VALUES IN (%[1]d)", n))
+	}
+	r.write("INSERT INTO t VALUES (0)")
+	_, url := httpInbox(t)
+	r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: %q}], tables: [t], targets: [{name: mirror, url: "%s/a"},
+		{name: archive, url: "%[2]s/b", truncations: omit}]}`, r.source.url(), url))
+	r.wait("copy")
+	r.write("INSERT INTO t VALUES (1)")
+	r.wait("copy")
+	r.write("VACUUM FULL t0", "CLUSTER t1 USING t1_pkey", "DROP TABLE t2", "ALTER TABLE t DETACH PARTITION t3")
+	r.wait("copy")
+	r.requireNothingMissed()
+
+	r.write("DROP TABLE t1")
+	r.awaitStatus("copy", "copy: degraded", "--target mirror", "archive: Before")
+	r.command("missed", "accept", "copy", "--target", "mirror")
+	r.wait("copy")
+	r.write("INSERT INTO t3 VALUES (3)", "ALTER TABLE t ATTACH PARTITION t3 FOR VALUES IN (3)")
+	r.awaitStatus("copy", "copy: degraded", "--target mirror", "--target archive")
+}
