@@ -23,7 +23,8 @@ const (
 	reasonLostRecords = "Records were lost on their way to the target."
 )
 
-// Missed is the open question of an EventFeed. It is zero if there is none.
+// Missed is the open question of an EventFeed, or of a copy that keeps past rows. It is zero if
+// there is none.
 type Missed struct {
 	// Reason is a sentence for users about the latest loss.
 	Reason string `json:"reason"`
@@ -32,6 +33,8 @@ type Missed struct {
 	Gap string `json:"gap,omitempty"`
 	// IsSending means that the answer is SendMissed, and that the rows have not arrived yet.
 	IsSending bool `json:"sending,omitempty"`
+	// RowsGone means that the source no longer has the rows, so AcceptMissed is the only answer.
+	RowsGone bool `json:"rows_gone,omitempty"`
 }
 
 // IsOpen reports whether the target lacks events for which it has got nothing instead.
@@ -68,8 +71,11 @@ func (s *step) followMissed() {
 	if f.Running && f.MissedReports != "" {
 		known := strings.Split(c.MissedReports, "\n")
 		for report := range strings.SplitSeq(f.MissedReports, "\n") {
-			// The reload for a lost log reports the loss for which the gap has asked already.
-			if !slices.Contains(known, report) && c.Cause != LostLog {
+			switch {
+			case slices.Contains(known, report):
+			case s.policy.Kind != EventFeed:
+				c.Missed = Missed{Reason: report + ".", RowsGone: true}
+			case c.Cause != LostLog: // the reload for a lost log reports what the gap has asked already
 				s.noteMissed(report+".", "")
 			}
 		}
@@ -77,7 +83,7 @@ func (s *step) followMissed() {
 	}
 	switch {
 	case !c.Missed.IsOpen():
-	case f.Request == SendMissed:
+	case f.Request == SendMissed && !c.Missed.RowsGone:
 		c.Missed.IsSending = true
 	case f.Request == AcceptMissed:
 		c.Missed = Missed{}
