@@ -179,12 +179,7 @@ func (s *stream) announceDDL(records []record.Record, c *change) []record.Record
 	if !s.set.events || !s.set.filter.collection(c.coll) {
 		return records
 	}
-	for _, w := range s.snap.windows[c.coll] {
-		w.void = true
-	}
-	if s.snap.active {
-		s.snap.progress[c.coll.String()] = progress{Done: true}
-	}
+	s.endRead(c.coll)
 	records = s.drop(records, c.coll)
 	if drop, ok := records[len(records)-1].Value.(*connectors.TableEvent); ok && s.set.stream && s.removesRows(c) {
 		drop.Truncates, drop.Transaction = true, c.transaction()

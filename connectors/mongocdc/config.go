@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -175,9 +176,10 @@ var spec = configdef.New(append(ignoredKeys(),
 		Doc: "Fields to leave out, as database.collection.field or database.collection.field.nested. * stands for any database or collection. In an array, the nested field is left out of each element.",
 	},
 	configdef.Key{
-		Name: cdc.KeySkipped, Type: configdef.List, Default: "t", Group: groupEvents,
+		Name: cdc.KeySkipped, Type: configdef.List, Default: "", Group: groupEvents,
 		OneOf: []string{"c", "u", "d", "t", "none"},
-		Doc:   "Operations to leave out: c (create), u (update), d (delete), or none. MongoDB has no t (truncate).",
+		Doc: "Operations to leave out: c (create), u (update), d (delete), t (the truncation for a dropped " +
+			"collection), or none. Empty means none, but t with Debezium's class.",
 	},
 	configdef.Key{
 		Name: connectors.TableEventsKey, Type: configdef.Boolean, Default: "false", Group: groupEvents,
@@ -255,9 +257,11 @@ type settings struct {
 	included       []string // of collection.include.list, as given
 	excludedFields []string
 	skipped        []record.Op
-	oplog          bool
-	full, before   string
-	await          time.Duration
+	// truncates means that a dropped collection becomes a truncation record.
+	truncates    bool
+	oplog        bool
+	full, before string
+	await        time.Duration
 	// rests means that an idle feed may read less often than await says.
 	rests              bool
 	snapshotMode       string
@@ -329,6 +333,10 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 				"%s=change_streams_update_full, and skip no operations.", configdef.Ref("document.format"),
 				configdef.Ref("capture.mode"))}
 	}
+	skipped := v.List(cdc.KeySkipped)
+	skipsDrops := slices.ContainsFunc(skipped, func(op string) bool { return strings.EqualFold(op, "t") }) ||
+		len(skipped) == 0 && config["connector.class"] == debeziumClass
+	s.truncates = !s.events && !skipsDrops
 	s.whole, s.extension.Shard = s.whole || s.events, v.String(cdc.KeyShard)
 	if shard := s.extension.Shard; shard != "" && !s.events {
 		message := "shard.column needs table.events.enabled=true."

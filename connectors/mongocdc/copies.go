@@ -125,6 +125,29 @@ func (s *stream) noteDDL(c *change) {
 	s.copiesChanged()
 }
 
+// endRead discards what is being read of a collection that is gone.
+func (s *stream) endRead(c collection) {
+	for _, w := range s.snap.windows[c] {
+		w.void = true
+	}
+	if s.snap.active {
+		s.snap.progress[c.String()] = progress{Done: true}
+	}
+}
+
+// truncate returns the record that empties the copies of a dropped collection. They then need no
+// finding if the collection is created again.
+func (s *stream) truncate(c collection, src record.Source) record.Record {
+	s.endRead(c)
+	s.copies.forgetDrop(c.String())
+	s.copiesChanged()
+	t := &record.Table{Database: c.db, Name: c.name, Envelope: s.shapes.env}
+	return record.Record{
+		Topic: s.set.topic(c), Partition: record.AnyPartition, TimestampMS: src.TimeMS,
+		Value: &record.ChangeEvent{Table: t, Op: record.OpTruncate, Source: src},
+	}
+}
+
 // noteInsert reports a collection that has the name of a dropped one.
 func (s *stream) noteInsert(c collection) {
 	if name := c.String(); s.copies.Dropped[name] {

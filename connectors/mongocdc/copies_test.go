@@ -191,7 +191,7 @@ func TestReplacedCollections(t *testing.T) {
 		for i, name := range []string{"a", "b", "hidden"} {
 			insert(t.Context(), t, db.Collection(name), i)
 		}
-		cfg := config(srv, db.Name(), mode, keyCollExclude, ".*hidden")
+		cfg := config(srv, db.Name(), mode, keyCollExclude, ".*hidden", "skipped.operations", "t")
 		task := open(t, cfg, offsetNow(t, cfg))
 		reads := func(coll, key string) func(step) bool {
 			return func(s step) bool {

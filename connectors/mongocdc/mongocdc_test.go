@@ -212,7 +212,7 @@ func TestChanges(t *testing.T) {
 		if err := a.Drop(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		more, _ = take(t, task, 3)
+		more, _ = take(t, task, 4)
 		got = append(got, more...)
 		want := []seen{
 			{Coll: "a", Op: "create", Key: "int 1", After: map[string]string{"_id": "int 1", "v": "longtext one", "n": `json {"x":1}`}},
@@ -221,6 +221,7 @@ func TestChanges(t *testing.T) {
 			{Coll: "a", Op: "update", Key: "int 1", After: map[string]string{"_id": "int 1", "w": "double 2.5"}},
 			{Coll: "a", Op: "delete", Key: "int 1", Before: map[string]string{"_id": "int 1"}},
 			{Op: "tombstone"},
+			{Coll: "a", Op: "truncate"},
 			{Coll: "a", Op: "ddl", Key: `ERASE {"drop":"a"}`},
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
@@ -229,8 +230,8 @@ func TestChanges(t *testing.T) {
 		// Again from the middle: the same again, as the log has it, with the documents as they are now: gone.
 		_ = task.Close()
 		task = open(t, cfg, offset)
-		more, _ = take(t, task, 4)
-		if len(more) != 4 || more[0].Op != "update" || more[0].After["w"] != "double 2.5" || more[1].Op != "delete" {
+		more, _ = take(t, task, 5)
+		if len(more) != 5 || more[0].Op != "update" || more[0].After["w"] != "double 2.5" || more[1].Op != "delete" {
 			t.Errorf("from the middle: %v", more)
 		}
 		_ = task.Close()

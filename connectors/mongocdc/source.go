@@ -19,12 +19,15 @@ import (
 	"github.com/millrace/millrace/connectors/internal/mongoclient"
 )
 
-const version = "0.1.0"
+const (
+	version       = "0.1.0"
+	debeziumClass = "io.debezium.connector.mongodb.MongoDbConnector"
+)
 
 func init() {
 	connectors.Register(connectors.Plugin{
 		Class:          "mongodb",
-		Aliases:        []string{"io.debezium.connector.mongodb.MongoDbConnector"},
+		Aliases:        []string{debeziumClass},
 		Kind:           connectors.KindSource,
 		Version:        version,
 		Doc:            "Captures the documents of MongoDB collections and every change of them, from a lock-free snapshot and a change stream or the oplog.",

@@ -202,6 +202,9 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 		s.log.Warn("a collection was dropped or renamed; the connector no longer gets changes of its documents", "collection", c.coll.String(), "command", c.ddl)
 		s.noteDDL(c)
 		records = s.announceDDL(records, c)
+		if s.set.truncates && s.removesRows(c) {
+			records = append(records, s.truncate(c.coll, src))
+		}
 		if !s.set.ddl {
 			return records, nil
 		}

@@ -314,7 +314,7 @@ func TestFindsUnloggedRows(t *testing.T) {
 	db, name := testkit.Database(t, srv)
 	run := session(t, db)
 	run("CREATE TABLE a (id INT PRIMARY KEY, v INT)", "CREATE TABLE b LIKE a", "INSERT INTO a VALUES (1,1),(2,1)")
-	task := open(t, config(srv, name, keyNewTables, "off"), nil)
+	task := open(t, config(srv, name, keyNewTables, "off", "unlogged.deletes.mode", "report"), nil)
 	until(t, task, snapshotDone)
 	run("ALTER IGNORE TABLE a ADD UNIQUE (v)", "ALTER TABLE b MODIFY v TINYINT")
 	finds(t, task, name+".a was changed by ALTER IGNORE TABLE", name+".b has renamed, computed or converted columns (v)")

@@ -141,7 +141,15 @@ func (s *stream) query(ctx context.Context, e *replication.BinlogEvent, ev *repl
 			s.commit()
 			return nil
 		}
+		if s.set.stopsAtUnlogged && q.verb == "ALTER" { // the earlier changes need not wait
+			if err := s.Flush(ctx, false); err != nil {
+				return err
+			}
+		}
 		changes, perr := s.schema.change(&q)
+		if err := s.stopAtUnlogged(changes); err != nil {
+			return err
+		}
 		if perr != nil {
 			s.log.Debug("the connector cannot parse a statement, and reads the table definitions again", "statement", head(ev.Query), "err", perr)
 		}

@@ -141,7 +141,7 @@ func ownKeys() []configdef.Key {
 		cdc.GapKey,
 		cascadeKey,
 		{Name: keySchemaChanges, Type: configdef.Boolean, Default: "false", Group: cdc.GroupEvents, Doc: "Whether the connector writes DDL statements to the topic topic.prefix."},
-		cdc.SkippedKey,
+		cdc.SkippedKey, cdc.UnloggedKey,
 		{Name: keyBatchRows, Type: configdef.Int, Default: "2048", HasMin: true, Min: 1, HasMax: true, Max: 100000, Importance: configdef.Low, Group: cdc.GroupEvents, Doc: "Largest number of rows in one batch of streamed changes. A batch can have up to four times as many rows if they come from one row event."},
 		{Name: keyQueueBytes, Type: configdef.Long, Default: "8388608", HasMin: true, Min: 0, Importance: configdef.Low, Group: cdc.GroupEvents, Doc: "How many bytes of the binlog the connector may buffer before decoding. 0: 8 MiB."},
 	}, slices.Concat(valueKeys(), cdc.ShapeKeys("db.table"))...)
@@ -216,6 +216,7 @@ type settings struct {
 	includedTables       []string // table.include.list, as given
 	query                bool
 	statements           bool
+	stopsAtUnlogged      bool
 	debezium             bool // the class stands in for Debezium's
 	schemaChanges        bool
 	cascades             string
@@ -246,6 +247,7 @@ func parseSettings(cluster, connector string, config map[string]string) (*settin
 	if p, ok := connectors.Lookup(config["connector.class"]); ok {
 		s.debezium = p.Class == debeziumClass
 	}
+	s.stopsAtUnlogged = s.StopsAtUnlogged(v)
 	s.Envelope.UnsignedBigInt = v.String(keyUnsigned)
 	if s.serverID == 0 {
 		h := fnv.New32a()

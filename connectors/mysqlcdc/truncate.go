@@ -59,6 +59,16 @@ func (tr *tableTracker) sharesTopic(id tableID) bool {
 	return false
 }
 
+// stopAtUnlogged returns an error if a statement has removed rows of which no sink will learn.
+func (s *stream) stopAtUnlogged(changes []tableChange) error {
+	for _, c := range changes {
+		if c.unlogged != "" && s.set.stopsAtUnlogged && s.set.filter.table(c.id) && !s.schema.isToolTable(c.id) {
+			return cdc.UnloggedError(c.id.String(), "was changed by "+c.unlogged)
+		}
+	}
+	return nil
+}
+
 // truncate delivers a truncation, or reports a finding if the config skips it.
 func (s *stream) truncate(id tableID, src *record.Source) {
 	if s.set.TableEvents {

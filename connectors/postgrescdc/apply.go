@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
 // restoreTables sets the known tables at the start of a task, after the plan of the initial snapshot. stored is nil if
@@ -153,9 +154,14 @@ func (s *stream) applySurvey(ctx context.Context, v *survey) error {
 	if v.number < s.adopted {
 		return nil
 	}
+	changes := s.known.compare(v)
+	for _, c := range changes { // nothing is applied, so the next task finds the same changes
+		if c.lostPartition && s.set.stopsAtUnlogged && !s.snap.Dropping(c.id) {
+			return stopError{cdc.UnloggedError(c.id.String(), connectors.CauseLostPartition)}
+		}
+	}
 	s.adopted = v.number
 	expected := s.snap.Expected()
-	changes := s.known.compare(v)
 	s.judgeDrops(changes, v)
 	for _, c := range changes {
 		if c.now != nil {

@@ -63,7 +63,7 @@ const debeziumClass = "io.debezium.connector.postgresql.PostgresConnector"
 
 var debeziumDefaults = map[string]string{
 	keyTombstones: "true", cdc.KeyHeaders: "true", keySlot: "debezium", keyPublication: "dbz_publication", keyAutocreate: "all_tables",
-	cdc.KeySkipped: "t",
+	cdc.KeySkipped: "t", cdc.UnloggedKey.Name: cdc.UnloggedReport,
 }
 
 // validate asks the server.

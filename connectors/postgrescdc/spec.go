@@ -204,7 +204,7 @@ func captureKeys() []configdef.Key {
 			Doc: "What an update contains for a large value that it has not changed, which the log lacks. omit: nothing. " +
 				"read: the value that the table has when the connector reads the update.",
 		},
-		cdc.SkippedKey,
+		cdc.SkippedKey, cdc.UnloggedKey,
 		{Name: keyBatchRows, Type: configdef.Int, Default: "2048", HasMin: true, Min: 1, HasMax: true, Max: 100000, Importance: configdef.Low, Group: cdc.GroupEvents, Doc: "Largest number of rows in one batch of streamed changes."},
 		{Name: keyQueueBytes, Type: configdef.Long, Default: "8388608", HasMin: true, Min: 0, Importance: configdef.Low, Group: cdc.GroupEvents, Doc: "How many bytes of the log the connector may buffer before decoding. 0: 8 MiB."},
 		{Name: keyDecimal, Type: configdef.String, Default: "precise", OneOf: []string{"precise", "double", "string"}, Group: cdc.GroupColumns, Doc: "How debezium-json writes NUMERIC and MONEY. precise: bytes of the unscaled number, without NaN and infinity. double: can lose digits. string: all digits. canal-json always writes text."},
@@ -273,6 +273,7 @@ type settings struct {
 	copySlot                 bool
 	readsToast, complete     bool
 	readsByKey               bool
+	stopsAtUnlogged          bool
 	autocreate               string
 	guard                    bool
 	shared                   bool // the publication has a name of its own: others may use it, too
@@ -308,6 +309,7 @@ func parseSettings(connector string, config map[string]string) (*settings, []con
 		readsByKey: v.String(keyReadOrder) == "key",
 		guard:      v.Bool(keyGuard), channelBinding: v.String(keyChannelBinding),
 	}
+	s.stopsAtUnlogged = s.StopsAtUnlogged(v)
 	s.prefersFailover = cdc.HasStreamTopic(v) && !v.IsSet(keySlotFailover)
 	if s.slot == "" {
 		s.slot = slotName(cmp.Or(config["name"], connector))

@@ -32,6 +32,11 @@ type publishError struct{ error }
 
 func (e publishError) Unwrap() error { return e.error }
 
+// stopError is a change of a table that the connector cannot follow. It ends the task.
+type stopError struct{ error }
+
+func (e stopError) Unwrap() error { return e.error }
+
 // surveyTimer decides when the watcher takes its next survey.
 type surveyTimer struct {
 	*stream
@@ -133,7 +138,9 @@ func (s *tableWatcher) adoptSurveys(ctx context.Context) error {
 		select {
 		case v := <-s.surveys:
 			// After an error, the next survey has the same changes.
-			if err := s.adopt(ctx, v); err != nil && ctx.Err() == nil {
+			if err := s.adopt(ctx, v); errors.As(err, new(stopError)) {
+				return err
+			} else if err != nil && ctx.Err() == nil {
 				s.log.Warn("the connector cannot apply changes of its tables yet", "err", err)
 			}
 		case <-ctx.Done():

@@ -308,7 +308,7 @@ func TestMigrations(t *testing.T) {
 	for publication, stopped := range modes {
 		t.Run(fmt.Sprintf("%s, stopped=%v", publication, stopped), func(t *testing.T) {
 			t.Parallel()
-			r := newReplica(t, srv, keyTableExclude, `public\.x_.*`)
+			r := newReplica(t, srv, keyTableExclude, `public\.x_.*`, "unlogged.deletes.mode", "report")
 			run := func(table, sql string) {
 				publish := ""
 				if publication == "" {

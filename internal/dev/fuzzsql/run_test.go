@@ -439,7 +439,7 @@ func (r *run) scope(cfg map[string]string) {
 
 var sourceConfig = map[string]string{
 	"include.schema.changes": "true", "skipped.operations": "none", "value.converter": "canal-json",
-	"value.converter.canal.enum.mode":   "name",
+	"value.converter.canal.enum.mode": "name", "unlogged.deletes.mode": "report",
 	"topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "1", "ledger": "false",
 }
 

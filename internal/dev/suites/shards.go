@@ -148,6 +148,7 @@ var connectorShards = []suite{
 		tests: selection{
 			systest: `
 				TestConnectorsFollowTruncations TestConnectorStopsAtCascade
+				TestConnectorStopsAtLostPartition
 				TestTableEvents TestAddedDefaultBehindRename TestReloadThroughKill TestEmptyTableGetsTheTypesOfRows
 				TestTableEventsWaitForSuspendedRows TestStreamTopicSuspendsOneTable TestSourceTransactionsAreWhole
 				TestSinkGetsTheOldValuesThatItNeeds TestTransforms TestCanalRowsThroughSink

@@ -88,3 +88,42 @@ func TestConnectorStopsAtCascade(t *testing.T) {
 	to.awaitIDs(t, "a", "2", "3")
 	to.awaitIDs(t, "b", "2")
 }
+
+// The source stops at a dropped partition. The advice in its error makes the copy follow.
+func TestConnectorStopsAtLostPartition(t *testing.T) {
+	t.Parallel()
+	const parted = "CREATE TABLE t (id int PRIMARY KEY, v varchar(20)) PARTITION BY RANGE (id)"
+	for name, c := range map[string]struct {
+		tables       func(*testing.T, string) tablesOf
+		config       []string
+		create, drop string
+	}{
+		"MariaDB": {
+			tables: mariaTables, drop: "ALTER TABLE t DROP PARTITION p0",
+			create: parted + " (PARTITION p0 VALUES LESS THAN (2), PARTITION p1 VALUES LESS THAN (9))",
+		},
+		"PostgreSQL": {
+			tables: postgresTables, config: []string{"publish.via.partition.root", "true"}, drop: "DROP TABLE p0",
+			create: parted + "; CREATE TABLE p0 PARTITION OF t FOR VALUES FROM (0) TO (2); " +
+				"CREATE TABLE p1 PARTITION OF t DEFAULT",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, prefix := t.Context(), testkit.UniqueName("part")
+			from, to := c.tables(t, prefix), mariaTables(t, "")
+			from.run(t, c.create, insertRange("t", 1, 2))
+			_, cluster := nodes(t, 1, "--brokers", embeddedBroker(t))
+			source := plus(from.source, c.config...)
+			create(ctx, t, cluster, prefix, source)
+			create(ctx, t, cluster, "copy", map[string]string{
+				"connector.class": "sql", "topics.regex": prefix + `\..*`, "connection.url": to.url,
+			})
+			to.awaitIDs(t, "t", "1", "2")
+			from.run(t, c.drop)
+			statusSays(t, cluster, prefix, "the log has no deletes for that", true)
+			create(ctx, t, cluster, prefix, plus(source, "table.events.enabled", "true"))
+			to.awaitIDs(t, "t", "2")
+		})
+	}
+}
