@@ -44,6 +44,14 @@ func TestDropsReachReceivers(t *testing.T) {
 			create("later", 2)
 			r.write("DROP TABLE again")
 			create("again", 2)
+			if kind != "all tables" {
+				r.write("CREATE TABLE keyless (n int)", "INSERT INTO keyless VALUES (1)")
+				r.wait("copy")
+				r.write("DROP TABLE keyless", "CREATE TABLE keyless (n int)", "INSERT INTO keyless VALUES (2)")
+				r.wait("copy")
+				requireChanges(t, "the table without a key", receivedChanges(t, events, "keyless", "n"),
+					"INSERT 1", "TRUNCATE", "INSERT 2")
+			}
 			r.write("ALTER TABLE renamed RENAME TO other")
 			r.wait("copy")
 			r.write("ALTER TABLE other RENAME TO renamed")

@@ -25,7 +25,7 @@ type streamCalls[K Name, P Place[P]] struct {
 func (n *streamCalls[K, P]) Do(ctx context.Context, f func()) error {
 	done := make(chan struct{})
 	select {
-	case n.calls <- func() { f(); close(done) }:
+	case n.calls <- func() { defer close(done); f() }: // after a panic, the task must be able to end
 	case <-ctx.Done():
 		return ctx.Err()
 	}

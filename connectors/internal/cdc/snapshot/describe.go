@@ -274,7 +274,7 @@ func (n *tableDescriber[K, P]) DropRows(id K, handle, transaction string) {
 	a := n.announcer
 	// Under an earlier name, the rows may be those of the table that has taken it, as in a swap.
 	e := a.told.byHandle[handle]
-	if e == nil || e.table() != id.String() || e.Shape == nil {
+	if e == nil || e.Name == "" || e.table() != id.String() || e.Shape == nil {
 		n.Drop(handle)
 		return
 	}
