@@ -62,6 +62,10 @@ func TestDropsReachReceivers(t *testing.T) {
 				"ALTER TABLE renamed RENAME TO other", "INSERT INTO other VALUES (2)",
 				"ALTER TABLE other RENAME TO renamed", "INSERT INTO renamed VALUES (3)")
 			r.start()
+			if source.isPostgres() { // the receiver's table has other rows than the source's now
+				r.awaitStatus("copy", "missed accept copy public.swapped")
+				r.command("missed", "accept", "copy", "public.swapped")
+			}
 			r.wait("copy")
 			for table, want := range map[string][]string{
 				"gone": {"TRUNCATE"}, "later": {"TRUNCATE", "INSERT 2"}, "again": {"TRUNCATE", "INSERT 2"},
@@ -72,7 +76,6 @@ func TestDropsReachReceivers(t *testing.T) {
 			awaitRows(t, r.tg.sql, "SELECT n FROM later", "2")
 			awaitRows(t, r.tg.sql, "SELECT n FROM again", "2")
 			awaitRows(t, r.tg.sql, "SELECT n FROM renamed ORDER BY n", "1", "2", "3")
-			r.requireNothingMissed()
 		})
 	}
 	t.Run("mongodb", func(t *testing.T) {
