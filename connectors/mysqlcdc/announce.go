@@ -113,16 +113,16 @@ func (s *stream) announceStatement(q *statement, changes []tableChange, parsed b
 	}
 }
 
-// announceRecreated reloads a new table whose copies may have the rows of an earlier one. The stream
-// leaves out the changes of a table that awaits its load, until the table is described.
+// announceRecreated reloads a new table whose copies may have the rows of an earlier one. It first
+// describes the table as a new one, because the stream leaves out the changes before a first load.
 func (s *stream) announceRecreated(id tableID) {
 	sh := s.knownShape(id)
 	if sh == nil || !s.snap.IsUnused(id) {
 		s.snap.Replace(id, "has taken the name of an earlier table")
 		return
 	}
-	s.snap.Replace(id, connectors.CauseCreatedAgain)
 	s.snap.DescribeNow(id, s.description(sh, ""))
+	s.snap.Replace(id, connectors.CauseCreatedAgain)
 }
 
 // guessChanges returns the changes of a statement that the parser cannot read.

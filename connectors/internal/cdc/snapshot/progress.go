@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"sync/atomic"
 	"time"
+
+	"github.com/millrace/millrace/connectors"
 )
 
 // Listed is a table of the initial snapshot.
@@ -216,15 +218,19 @@ func (n *loadProgress[K]) isReadOnRequest(id K) bool {
 // finished reload has covered yet.
 func (n *loadProgress[K]) lacksChanges(name string) bool {
 	r := n.at.Requests[name]
-	return n.awaitsRepair(name) || r != nil && (r.New || r.Expected || r.Cause != "" && !isRequested(r.Cause))
+	if r == nil {
+		return n.awaitsRepair(name)
+	}
+	isLogged := r.Cause == "" || isRequested(r.Cause) || r.Cause == connectors.CauseCreatedAgain
+	return n.awaitsRepair(name) || r.New || r.Expected || !isLogged
 }
 
 // awaitsRepair reports whether the log lacks changes of a table that not even a running reload
 // covers.
 func (n *loadProgress[K]) awaitsRepair(name string) bool {
 	_, repeated := n.at.Events.repeats[name]
-	_, stale := n.at.Stale[name]
-	return repeated || stale
+	stale, isStale := n.at.Stale[name]
+	return repeated || isStale && stale.Cause != connectors.CauseCreatedAgain
 }
 
 // owesReload reports whether a read is unfinished. It ignores repeated reloads for changes after
