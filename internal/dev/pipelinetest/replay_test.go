@@ -391,7 +391,11 @@ func TestReplayOfTwoSources(t *testing.T) {
 	})
 	for name, got := range first {
 		ids := regexp.MustCompile(`[\w.]+-0@[\w:]+`).FindAllString(fmt.Sprint(got), -1)
-		if len(ids) != 2 || ids[0] == ids[1] {
+		want := 2
+		if name == "http" { // it also gets the truncation for the drop
+			want++
+		}
+		if len(ids) != want || ids[0] == ids[1] {
 			t.Errorf("%s has got the ids %q", name, ids)
 		}
 	}
