@@ -133,6 +133,15 @@ func TestTruncationsReachReceivers(t *testing.T) {
 	slices.SortStableFunc(lines, func(a, b string) int { return int(a[0]) - int(b[0]) })
 	requireChanges(t, "the functions' log", lines, "changes insert t", "changes truncate t", "changes insert t",
 		"rows 1", "rows 2", "whole insert", "whole truncate,insert")
+
+	r.write("DROP TABLE t")
+	r.awaitStatus("copy", "rows: Before", "table public.t was dropped")
+	r.await("the truncations for the drop", func() bool {
+		text, _ := os.ReadFile(calls) // it was read above
+		return strings.Count(string(text), "changes truncate t\n") == 2 &&
+			strings.Contains(string(text), "whole truncate\n") &&
+			len(committedMessages(t, r.embeddedKafka(), "out")) == 4
+	})
 }
 
 // The pipeline begins with only a copy, so its slot is older than the publication of inserts.
