@@ -138,3 +138,7 @@ func (tc TaskContext) MarkTables(mark TableMark, tables []string) {
 		tc.Marks(mark, tables)
 	}
 }
+
+// ReloadCommand stands for the command that reloads a finding's table, in a Fix. A source does not
+// know its pipeline, so the status fills in the names.
+const ReloadCommand = "millrace pipeline table reload PIPELINE TABLE"

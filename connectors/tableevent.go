@@ -80,8 +80,8 @@ type TableEvent struct {
 	Order uint64 `json:"order,omitempty"`
 	// Gap is the ID of the source's open gap. A table's event has it only if the gap has broken the log.
 	Gap string `json:"gap,omitempty"`
-	// Truncates marks a TableDropped whose rows are gone, unlike those of a renamed table. Targets of
-	// events get a truncation for it, so its Table has the columns.
+	// Truncates marks a TableDropped whose rows are gone, unlike those of a renamed table. Targets
+	// of events get a truncation for it, so its Table has the columns.
 	Truncates bool `json:"truncates,omitempty"`
 	// Transaction and Context are as in record.Source. Only an event that Truncates and the
 	// TableReloadBegun of a truncation have them.

@@ -128,8 +128,8 @@ type knownHead struct {
 	Inserts subscription        `json:"inserts,omitzero"`
 	Watched map[uint32]*watched `json:"watched,omitempty"`
 	Unsent  unsentRows          `json:"unsent,omitzero"`
-	// Unused has the partitions that were empty at a survey, and have got no change since. Horizon is
-	// the result of horizonSQL at a survey that has found the known files.
+	// Unused has the partitions that were empty at a survey, and have got no change since.
+	// Horizon is the result of horizonSQL at a survey that has found the known files.
 	Unused  map[uint32]bool `json:"unused,omitempty"`
 	Horizon int64           `json:"horizon,omitempty"`
 	// Buckets has a bit for each bucket that is stored.

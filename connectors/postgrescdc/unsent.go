@@ -36,7 +36,9 @@ func (f *filler) mayBeUnsent(s *stream, sh *shape, key string) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(f.rows, func(l lack) bool { return l.create && l.sh.handle == sh.handle && l.key == key })
+	return slices.ContainsFunc(f.rows, func(l lack) bool {
+		return l.create && l.sh.handle == sh.handle && l.key == key
+	})
 }
 
 // leaveOut follows a look-up. It adds the changes that still lack values to gone.

@@ -283,7 +283,8 @@ var migrations = map[string]migration{
 	}},
 	"partition_vacuumed": {create: partedTable, quiet: true, change: []string{"VACUUM FULL x_@_0"}},
 	"empty_partition_dropped": {
-		create: partedTable + "; CREATE TABLE x_@ PARTITION OF @ DEFAULT", quiet: true, change: []string{"DROP TABLE x_@"},
+		create: partedTable + "; CREATE TABLE x_@ PARTITION OF @ DEFAULT", quiet: true,
+		change: []string{"DROP TABLE x_@"},
 	},
 	"filled_partition_dropped": {
 		create: partedTable + "; CREATE TABLE x_@ PARTITION OF @ DEFAULT", finding: "rows of a partition",

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
@@ -52,6 +51,6 @@ func MissingFinding(table string) connectors.Finding {
 		Code: connectors.CodeTableNotCaptured, Action: connectors.ActionExclude, Table: table,
 		Message: "The source no longer has table " + table + ", but its log shows no drop. The copies keep their rows",
 		Fix: "restore the table at the source. If it was dropped on purpose, let the copies follow as on_drop says " +
-			"with " + shell.ReloadCommand(table),
+			"with " + connectors.ReloadCommand,
 	}
 }

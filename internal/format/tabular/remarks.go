@@ -22,6 +22,17 @@ const NotePrefix = "note."
 // notesMax bounds the notes of a task, and the remarks in the note of a table.
 const notesMax = 20
 
+// A source does not know its pipeline, so its advice has a placeholder.
+const (
+	reloadCommand = "millrace pipeline table reload "
+	anyPipeline   = "PIPELINE"
+)
+
+// NamePipeline puts a pipeline's name into the commands that a source's note advises.
+func NamePipeline(note, pipeline string) string {
+	return strings.ReplaceAll(note, reloadCommand+anyPipeline+" ", reloadCommand+shell.Word(pipeline)+" ")
+}
+
 // showRemarks updates the findings and the note about a table's columns.
 func (t *task) showRemarks(table *table) {
 	var notes []string
@@ -85,7 +96,7 @@ func (t *table) typeFix(name string, reloads bool) string {
 		return fmt.Sprintf(`To give later rows a type, add a column such as "decimal from /%[1]s" or "date dmy from `+
 			`/%[1]s" under the source's columns. To end this note, declare %[1]s as text.`, name)
 	case t.mayCorrect(name):
-		return "To correct the type, run " + shell.ReloadCommand(t.id()) + ", or " + declare
+		return "To correct the type, run " + shell.Command(reloadCommand+anyPipeline, t.id()) + ", or " + declare
 	}
 	return "To correct the type, " + declare
 }

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/millrace/millrace/internal/format/shell"
 )
 
 func TestAdvisedReloadHasItsArguments(t *testing.T) {
@@ -15,7 +13,7 @@ func TestAdvisedReloadHasItsArguments(t *testing.T) {
 	f.restart("table.key=id")
 	f.sync()
 	want := "millrace pipeline table reload shop " + f.task.onlyTable() + ","
-	if got := shell.NamePipeline(fmt.Sprint(f.task.board.texts()), "shop"); !strings.Contains(got, want) {
+	if got := NamePipeline(fmt.Sprint(f.task.board.texts()), "shop"); !strings.Contains(got, want) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

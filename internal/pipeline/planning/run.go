@@ -8,7 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/format/tabular"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/revision"
 	"github.com/millrace/millrace/internal/pipeline/stored"
@@ -97,7 +97,7 @@ func (p *planRun) add(severity, part string, findings ...connectors.Finding) {
 		if f.Mentions != (configdef.Mentions{}) && p.Next.End(part).Name != "" {
 			problem = p.wordingOf(p.Next.End(part)).WordProblem(problem, f.Mentions)
 		}
-		problem.Message = shell.NamePipeline(problem.Message, p.Spec.Name)
+		problem.Message = tabular.NamePipeline(problem.Message, p.Spec.Name)
 		p.out.Problems = append(p.out.Problems, problem)
 	}
 }

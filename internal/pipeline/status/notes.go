@@ -211,7 +211,7 @@ func (o Observation) recordNotes(m stored.Member) (notes []string) {
 		for _, key := range slices.Sorted(maps.Keys(task.Detail)) {
 			if strings.HasPrefix(key, tabular.NotePrefix) {
 				for note := range strings.SplitSeq(task.Detail[key], "\n") {
-					notes = append(notes, m.Part+": "+shell.NamePipeline(note, o.Spec.Name))
+					notes = append(notes, m.Part+": "+tabular.NamePipeline(note, o.Spec.Name))
 				}
 			}
 		}

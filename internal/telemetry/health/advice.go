@@ -27,7 +27,8 @@ func (a Advisor) Fix(f connectors.Finding) string {
 			shell.Command("millrace pipeline keep", a.Pipeline, f.Table)
 	}
 	if a.Pipeline != "" {
-		f.Fix = shell.NamePipeline(cmp.Or(f.PipelineFix, f.Fix), a.Pipeline)
+		f.Fix = strings.ReplaceAll(cmp.Or(f.PipelineFix, f.Fix), connectors.ReloadCommand,
+			shell.Command("millrace pipeline table reload", a.Pipeline, f.Table))
 	}
 	command, joint := "", "; then "
 	switch f.Action {
