@@ -253,7 +253,8 @@ func (t *savedTables) entry(ctx context.Context, of savedFor, name string) (guar
 		return table, nil
 	}
 	added, others := of.describe(name), 0
-	added.Columns = strings.Join(t.sourceColumns(of.copyName), ",")
+	ofSource, ofSteps := t.columnsOf(of.copyName)
+	added.Columns, added.Added = strings.Join(ofSource, ","), strings.Join(ofSteps, ",")
 	for _, table := range t.known {
 		if table.Copy == of.copyName && !table.Whole {
 			others++
@@ -266,18 +267,21 @@ func (t *savedTables) entry(ctx context.Context, of savedFor, name string) (guar
 	return added, nil
 }
 
-// sourceColumns returns a copy's columns, except known additions of steps.
-func (t *savedTables) sourceColumns(copyName string) (names []string) {
+// columnsOf returns a copy's columns. added has the known additions of steps and of the sink.
+func (t *savedTables) columnsOf(copyName string) (ofSource, added []string) {
 	for _, s := range t.f.StatesOf(copyName) {
 		hasIDs := slices.ContainsFunc(s.Layout.Columns, func(c tables.KnownColumn) bool { return c.ID != 0 })
 		for _, c := range s.Layout.Columns {
-			isAdded := hasIDs && c.ID == 0 || IsOwn(c.Name) || c.Name == t.f.Shard
-			if !isAdded && !slices.Contains(names, c.Name) {
-				names = append(names, c.Name)
+			names := &ofSource
+			if hasIDs && c.ID == 0 || IsOwn(c.Name) || c.Name == t.f.Shard {
+				names = &added
+			}
+			if !slices.Contains(*names, c.Name) {
+				*names = append(*names, c.Name)
 			}
 		}
 	}
-	return names
+	return ofSource, added
 }
 
 // countAll updates the uncounted tables. That of a running reload must keep its equal rows, because

@@ -337,6 +337,19 @@ func (r undoRun) maskSavedRows() {
 	r.awaitDropped()
 }
 
+// addColumns edits a mapping while rows are saved, and again while they are kept.
+func (r undoRun) addColumns() {
+	saved := r.restoreLastNight()
+	r.requireRefusedEdit(`steps: [{mapping: 'row.with({"state": "*"})'}]`, "saved")
+	r.edit(`steps: [{mapping: 'row.with({"tag": "x"})'}]`)
+	r.requireRefusedEdit(`steps: [{mapping: 'row.with({"tag": "*"})'}]`, "saved")
+	r.command("undo", "copy", "--incident", saved[0].Incident)
+	r.requireStates("undone", map[string]int{"paid": 200})
+	r.edit(`steps: [{mapping: 'row.with({"tag": "x", "rank": 1})'}]`)
+	r.requireStates("kept", map[string]int{"paid": 200})
+	r.targets[0].sql.expect(r.t, "SELECT count(*) FROM "+saved[0].SavedIn, "30")
+}
+
 // maskDuringQuestion leaves rows unmasked until the answer, which saves them.
 func (r undoRun) maskDuringQuestion() {
 	r.loseLog("DELETE FROM orders WHERE id > 100")
@@ -501,6 +514,7 @@ func TestUndo(t *testing.T) {
 		"lost-undo":   {"postgres", all[:1], undoRun.forgetLostUndo},
 		"route":       {"postgres", all[:1], undoRun.followRoute},
 		"mask":        {"postgres", all, undoRun.maskSavedRows},
+		"add-columns": {"postgres", all[:1], undoRun.addColumns},
 		"mask-asked":  {"postgres", all[:1], undoRun.maskDuringQuestion},
 		"keep-join":   {"postgres", all, undoRun.keepBehindJoin},
 		"two-sources": {"postgres", all[:1], undoRun.addSecondSource},

@@ -36,6 +36,8 @@ type SavedTable struct {
 	BeganUnixMS int64     `json:"began"`
 	// Columns lists the source's columns in the table, with commas between them. It is empty if they are unknown.
 	Columns string `json:"columns,omitempty"`
+	// Added lists its other columns in the same way. Steps or the sink have added them.
+	Added string `json:"added,omitempty"`
 	// Rows is the latest count of the rows that differ from the copy. Uncounted means that the sink
 	// may have saved further rows since.
 	Rows      int64 `json:"rows,omitempty"`

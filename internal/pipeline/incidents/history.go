@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/definition"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
@@ -43,6 +44,8 @@ type History struct {
 	Masks map[string][]stored.MaskStep `json:"masks,omitempty"`
 	// Unmasked has, for each target, the tables in which a new mask could not reach all rows.
 	Unmasked map[string][]string `json:"unmasked,omitempty"`
+	// Escaped has these masks, by target.
+	Escaped map[string][]stored.MaskStep `json:"escaped,omitempty"`
 	// DiscardedUS has the time of each connector's latest discard that Incidents has.
 	DiscardedUS map[string]int64 `json:"discarded,omitempty"`
 }
@@ -276,7 +279,8 @@ const NewStateMessage = "A join, sum or function before the target begins with a
 	"complete only if the source logs old rows."
 
 // Saved rows must not outlast a mask that hides their values. Nobody can tell whether a function or
-// an edited mapping hides more than before, so each new one counts as stricter.
+// an edited mapping hides more than before, so each new one counts as stricter, unless it only adds
+// columns.
 
 // maskPatience is the time after a new mask in which the loads for it begin.
 const maskPatience = time.Minute
@@ -290,9 +294,10 @@ func (h *History) FollowMasks(o status.Observation, now time.Time) {
 		for i := range masks {
 			m := &masks[i]
 			if at := slices.IndexFunc(before, m.IsWithin); at >= 0 {
-				m.AddedUnixMS = before[at].AddedUnixMS
+				old := before[at]
+				m.AddedUnixMS, m.OnlyAdds, m.NewColumns = old.AddedUnixMS, old.OnlyAdds, old.NewColumns
 			} else if isKnown && !m.IsFirstList(before) {
-				m.AddedUnixMS = now.UnixMilli()
+				*m = addedMask(*m, before, now)
 			}
 			if m.AddedUnixMS > 0 && now.Sub(time.UnixMilli(m.AddedUnixMS)) > maskPatience && o.StreamsAll(sink, m.Tables) {
 				m.AddedUnixMS = 0
@@ -303,9 +308,22 @@ func (h *History) FollowMasks(o status.Observation, now time.Time) {
 	h.Masks = next
 }
 
-// IsMaskedSince reports whether an edit has added a mask for a copy after a time.
-func (h *History) IsMaskedSince(target, table string, unixMS int64) bool {
+// addedMask returns a mask that an edit has added. It continues a mask that it extends, if the loads
+// for that one have not ended.
+func addedMask(m stored.MaskStep, before []stored.MaskStep, now time.Time) stored.MaskStep {
+	m = m.After(before)
+	m.AddedUnixMS = now.UnixMilli()
+	if at := slices.IndexFunc(before, m.Extends); m.OnlyAdds && at >= 0 && before[at].AddedUnixMS > 0 {
+		old := before[at]
+		m.AddedUnixMS, m.OnlyAdds = old.AddedUnixMS, old.OnlyAdds
+		m.NewColumns = slices.Concat(old.NewColumns, m.NewColumns)
+	}
+	return m
+}
+
+// IsMaskedSince reports whether an edit after a time may hide values of a target's saved rows.
+func (h *History) IsMaskedSince(target string, saved guard.SavedTable, unixMS int64) bool {
 	return slices.ContainsFunc(h.Masks[target], func(m stored.MaskStep) bool {
-		return m.AddedUnixMS > unixMS && definition.Matcher(m.Tables...)(table)
+		return m.AddedUnixMS > unixMS && m.Hides(saved)
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 )
@@ -13,7 +12,7 @@ import (
 // it have let pass.
 func HidesMore(before, after []stored.MaskStep, saved guard.SavedTable) bool {
 	for _, m := range after {
-		if !definition.Matcher(m.Tables...)(saved.Table) || slices.ContainsFunc(before, m.IsWithin) {
+		if slices.ContainsFunc(before, m.IsWithin) || !m.After(before).Hides(saved) {
 			continue
 		}
 		if !m.IsFirstList(before) || stored.HasNewNames(m.Approved, strings.Split(saved.Columns, ",")) {

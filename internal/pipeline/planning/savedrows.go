@@ -23,6 +23,8 @@ func (p *planRun) hidesMore(target string, rows guard.SavedTable) bool {
 	if p.Old.End(target).Name == "" || p.Next.End(target).Name == "" {
 		return false
 	}
+	// The rows may hold a source's column under its former name, or values that a step derives from it.
+	rows.Added += "," + p.columnsOf(rows.Table)
 	isNew := func(entry string) bool {
 		return !slices.Contains(p.Old.Spec.Protect, entry) &&
 			definition.Matcher(definition.ParseProtected(entry).Tables)(rows.Table)

@@ -94,7 +94,7 @@ func (k *savedKeeper) noteMasks(o status.Observation, now time.Time) {
 	isOlder := func(e live.SavedEntry) bool {
 		former, isKnown := before[e.Target]
 		return isKnown && live.HidesMore(former, h.Masks[e.Target], e.SavedTable) ||
-			h.IsMaskedSince(e.Target, e.Table, e.BeganUnixMS)
+			h.IsMaskedSince(e.Target, e.SavedTable, e.BeganUnixMS)
 	}
 	k.saved.Change(isOlder, func(e *live.SavedEntry) { e.Masked = true })
 	// Nothing can drop the tables in a target that has left the pipeline.
@@ -105,7 +105,9 @@ func (k *savedKeeper) noteMasks(o status.Observation, now time.Time) {
 // work that removes these rows saves them, so those saved rows must go too.
 func (k *savedKeeper) noteUnmasked(sup *supervisor.Supervisor, now time.Time) {
 	var h incidents.History
-	k.board.ReadHistory(func(stored *incidents.History) { h.Masks, h.Unmasked = stored.Masks, stored.Unmasked })
+	k.board.ReadHistory(func(stored *incidents.History) {
+		h.Masks, h.Unmasked, h.Escaped = stored.Masks, stored.Unmasked, stored.Escaped
+	})
 	isNew := func(m stored.MaskStep) bool { return m.AddedUnixMS == now.UnixMilli() }
 	if len(h.Unmasked) == 0 && !slices.ContainsFunc(slices.Concat(slices.Collect(maps.Values(h.Masks))...), isNew) {
 		return
@@ -117,18 +119,26 @@ func (k *savedKeeper) noteUnmasked(sup *supervisor.Supervisor, now time.Time) {
 			if slices.Contains(h.Unmasked[id.Target], id.Table) {
 				return holdsRows || c.Phase != control.Streaming && c.Phase != control.Gone
 			}
-			return holdsRows && h.IsMaskedSince(id.Target, id.Table, now.UnixMilli()-1)
+			return holdsRows && h.IsMaskedSince(id.Target, guard.SavedTable{Table: id.Table}, now.UnixMilli()-1)
 		})
 	})
 	next := map[string][]string{}
 	for _, id := range unmasked {
 		next[id.Target] = append(next[id.Target], id.Table)
 	}
-	hasEnded := func(e live.SavedEntry) bool {
-		return slices.Contains(h.Unmasked[e.Target], e.Table) && !slices.Contains(next[e.Target], e.Table)
+	escaped := map[string][]stored.MaskStep{}
+	for target := range next {
+		added := slices.DeleteFunc(slices.Clone(h.Masks[target]), func(m stored.MaskStep) bool { return !isNew(m) })
+		escaped[target] = slices.Concat(h.Escaped[target], added)
 	}
-	k.saved.Change(hasEnded, func(e *live.SavedEntry) { e.Masked = true })
-	k.board.ChangeHistory(func(stored *incidents.History) { stored.Unmasked = next })
+	isExposed := func(e live.SavedEntry) bool {
+		hasEnded := slices.Contains(h.Unmasked[e.Target], e.Table) && !slices.Contains(next[e.Target], e.Table)
+		masks := h.Escaped[e.Target] // release 0.6 has not stored them
+		hides := func(m stored.MaskStep) bool { return m.Hides(e.SavedTable) }
+		return hasEnded && (len(masks) == 0 || slices.ContainsFunc(masks, hides))
+	}
+	k.saved.Change(isExposed, func(e *live.SavedEntry) { e.Masked = true })
+	k.board.ChangeHistory(func(stored *incidents.History) { stored.Unmasked, stored.Escaped = next, escaped })
 }
 
 // announce adds an incident for each table that has got its first count.
@@ -268,16 +278,18 @@ func (w *watcher) noteSavedRows(changes []control.Transition) {
 		if before.Kept.Keys && !after.Kept.Keys && after.Phase != control.Gone {
 			w.saved.NoteReleased(t.ID)
 		}
-		isMasked := false
-		if after.Loads.ReloadedUnixMS > before.Loads.ReloadedUnixMS {
-			w.board.ReadHistory(func(h *incidents.History) {
-				isMasked = h.IsMaskedSince(t.ID.Target, t.ID.Table, before.Loads.ReloadedUnixMS)
-			})
+		if after.Loads.ReloadedUnixMS <= before.Loads.ReloadedUnixMS {
+			continue
 		}
-		if isMasked {
+		var h incidents.History
+		w.board.ReadHistory(func(stored *incidents.History) { h.Masks = stored.Masks })
+		isMasked := func(rows guard.SavedTable) bool {
+			return rows.Table == t.ID.Table && h.IsMaskedSince(t.ID.Target, rows, before.Loads.ReloadedUnixMS)
+		}
+		if isMasked(guard.SavedTable{Table: t.ID.Table}) { // for rows with any columns
 			w.followReports(w.latest)
-			isOfCopy := func(e live.SavedEntry) bool { return e.Target == t.ID.Target && e.Table == t.ID.Table }
-			w.saved.Change(isOfCopy, func(e *live.SavedEntry) { e.Masked = true })
+			isExposed := func(e live.SavedEntry) bool { return e.Target == t.ID.Target && isMasked(e.SavedTable) }
+			w.saved.Change(isExposed, func(e *live.SavedEntry) { e.Masked = true })
 		}
 	}
 }
