@@ -114,6 +114,10 @@ func (c *memoryCluster) SetConnectorState(_ context.Context, name string, state 
 	return c.write(func() { c.states[name] = state })
 }
 
+func (c *memoryCluster) Stop(ctx context.Context, name string) error {
+	return c.SetConnectorState(ctx, name, stored.Stopped)
+}
+
 func (c *memoryCluster) Delete(context.Context, string) error {
 	return c.write(func() { c.stored = nil })
 }
@@ -330,10 +334,6 @@ type reportingCluster struct {
 	lags    bool
 	// backlogErr is the error of Backlog.
 	backlogErr error
-}
-
-func (c *reportingCluster) Stop(ctx context.Context, name string) error {
-	return c.SetConnectorState(ctx, name, stored.Stopped)
 }
 
 func (c *reportingCluster) Backlog(context.Context, *stored.Pipeline) (backlog.State, error) {

@@ -26,6 +26,8 @@ func TestCutsOfEdits(t *testing.T) {
 		folder      = "url: 'file:///in', key: [id]"
 		archive     = mirror + ", config: {delete.enabled: 'false'}"
 		filtered    = mirror + `, steps: [{mapping: 'op != "delete"'}]`
+		called      = mirror + ", steps: [{function: f}]"
+		masked      = mirror + `, steps: [{mapping: 'row.id > 5 ? row.without("a") : drop'}]`
 	)
 	for name, c := range map[string]struct {
 		source, target, nextSource, nextTarget string
@@ -37,6 +39,8 @@ func TestCutsOfEdits(t *testing.T) {
 		"mirror of files":        {folder, mirror, folder, mirror + renamed, backlog.OtherRows},
 		"archive":                {shop, archive, shop, archive + renamed, backlog.EveryChange},
 		"archive by a mapping":   {shop, filtered, shop, filtered + renamed, backlog.EveryChange},
+		"archive by a function":  {shop, called, shop, called + renamed, backlog.EveryChange},
+		"mirror of some rows":    {shop, masked, shop, masked + renamed, backlog.NoNeed},
 		"other database":         {shop, mirror, other, mirror, backlog.OtherRows},
 		"removed events":         {shop, events, shop, mirror + renamed, backlog.EveryChange},
 		"table leaves events":    {shop, events, shop, events + ", tables: [b]", backlog.EveryChange},

@@ -174,15 +174,18 @@ func (p *Pipeline) RouteOf(c Chain) backlog.Route {
 }
 
 // mayKeepDeleted reports whether a chain may be an archive, whose copy keeps rows that no load
-// finds.
+// finds. Nobody can tell whether a function drops or ignores deletes, so each one counts.
 func (p *Pipeline) mayKeepDeleted(c Chain) bool {
-	seesOperation := func(s definition.Step) bool {
-		variables := exprcolumns.Analyze(s.Mapping).Variables
-		return slices.Contains(variables, "op") || slices.Contains(variables, "value")
+	mayDropDeletes := func(s definition.Step) bool {
+		if s.Mapping == "" {
+			return !s.IsOperator()
+		}
+		usage := exprcolumns.Analyze(s.Mapping)
+		return usage.Uses("op", "value") || usage.Drops && !usage.Stable
 	}
 	return contract.SharedLayout(c.Sink().Config).KeepsDeleted ||
 		strings.Contains(c.Source().Config["skipped.operations"], "d") ||
-		slices.ContainsFunc(p.Route(c.Source().Part, c.Sink().Part), seesOperation)
+		slices.ContainsFunc(p.Route(c.Source().Part, c.Sink().Part), mayDropDeletes)
 }
 
 // Gathers reports whether a sink collects files, and so stores its offsets only after minutes.
