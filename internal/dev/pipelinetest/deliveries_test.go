@@ -330,9 +330,10 @@ func runShortDeliveries(t *testing.T, sharedSteps string) {
 	part.expect(t, "SELECT count(*) FROM t", "27") // the one sum is overwritten, and saved
 	joined.expect(t, "SELECT count(*) FROM t", "27")
 	output(t, n.pipeline("confirm", "p", "--target", "part"))
-	output(t, n.pipeline("keep", "p", "--target", "joined"))
+	n.prints("belongs to a sum or join", "keep", "p", "--target", "joined")
+	output(t, n.pipeline("confirm", "p", "--target", "joined"))
 	n.wait("p")
-	expectRows("175", "5", "27")
+	expectRows("175", "5", "5")
 
 	const changes = 200 + 3 + 27 + 27 + 22
 	if got := len(n.topicChanges("t")); got != changes {

@@ -139,7 +139,7 @@ func (r emptySourceRun) awaitQuestions(tables ...string) {
 
 func countQuestions(problems []api.PipelineProblem, table string) (n int) {
 	for _, p := range problems {
-		explainsKeep := strings.Contains(p.Fix, "pipeline keep copy") || strings.Contains(p.Fix, "A sum cannot include")
+		explainsKeep := strings.Contains(p.Fix, "pipeline keep copy") || strings.Contains(p.Fix, "A sum or join cannot")
 		offersBoth := strings.Contains(p.Fix, "pipeline confirm copy") && explainsKeep
 		if p.Code == string(connectors.CodeRepairUnconfirmed) && p.Table == table && offersBoth {
 			n++
@@ -201,17 +201,20 @@ func (r emptySourceRun) loseJoinedTable() {
 	r.requireCounts(n, n, n, 0, 0)
 }
 
-// keepBehindJoin keeps the joined rows, while the table of their parts becomes equal.
-func (r emptySourceRun) keepBehindJoin() {
+// refuseKeepBehindJoin cannot keep joined rows, which no later change of their parts would reach.
+func (r emptySourceRun) refuseKeepBehindJoin() {
 	const n = rowsBeforeLoss
 	r.from.lose("orders", "users")
 	r.awaitQuestions("orders", "users")
-	r.answer("keep", "orders")
-	r.answer("confirm", "users")
+	for _, table := range []string{"orders", "users"} {
+		if out, err := r.pipeline("keep", "copy", table).CombinedOutput(); err == nil {
+			r.t.Fatalf("keep succeeds: %s", out)
+		}
+	}
+	r.requireCounts(n, n, n, n, n)
+	r.answer("confirm")
 	r.acceptMissed()
-	r.insertEverywhere(n)
-	r.wait("copy")
-	r.requireCounts(n+1, n+1, n+1, 1, n+1)
+	r.requireCounts(n, n, 0, 0, 0)
 }
 
 // I10: the copies of a source that returns empty keep their rows until a user decides.
@@ -228,7 +231,7 @@ func TestEmptySourceKeepsCopies(t *testing.T) {
 	kinds := []string{"postgres", "mysql", "clickhouse", "mongodb", "opensearch", "iceberg"}
 	scenarios := map[string]func(emptySourceRun){
 		"direct": emptySourceRun.loseAllTables, "join": emptySourceRun.loseAllTables,
-		"part": emptySourceRun.loseJoinedTable, "keep": emptySourceRun.keepBehindJoin,
+		"part": emptySourceRun.loseJoinedTable, "keep": emptySourceRun.refuseKeepBehindJoin,
 	}
 	for _, name := range cases {
 		source, scenario, _ := strings.Cut(name, "/")

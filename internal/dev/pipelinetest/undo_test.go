@@ -248,7 +248,7 @@ func (r undoRun) meetUniqueIndex() {
 func (r undoRun) refuseBehindSum() {
 	r.edit("steps: [{sum: {table: orders, by: [state], into: totals}}]")
 	r.loseLog("DELETE FROM orders WHERE id > 100")
-	r.awaitStatus("copy", "100 extra", "A sum cannot include kept rows")
+	r.awaitStatus("copy", "100 extra", "A sum or join cannot include kept rows")
 	if out, err := r.pipeline("keep", "copy").CombinedOutput(); err == nil {
 		r.t.Fatalf("keep succeeds: %s", out)
 	}
@@ -257,8 +257,8 @@ func (r undoRun) refuseBehindSum() {
 		return r.pipeline("wait", "copy", "--timeout", "5s").Run() == nil
 	})
 	saved := r.parsedStatus().SavedRows
-	out := output(r.t, r.pipeline("undo", "copy", "--incident", saved[0].Incident))
-	if !strings.Contains(string(out), "undo is refused, because the table is part of a sum") {
+	out, err := r.pipeline("undo", "copy", "--incident", saved[0].Incident).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "is refused, because the table is part of a sum") {
 		r.t.Errorf("the undo says:\n%s", out)
 	}
 	r.requireStates("refused", map[string]int{"paid": 100})
@@ -386,14 +386,14 @@ func (r undoRun) askWithoutSaving() {
 	r.requireStates("confirmed", map[string]int{"paid": 199})
 }
 
-// keepBehindJoin keeps half of the orders by their keys, which have the usual types.
-func (r undoRun) keepBehindJoin() {
-	r.write("CREATE TABLE users (id int PRIMARY KEY, name varchar(9))", "INSERT INTO users VALUES (1, 'a')",
+// keepByKeys keeps half of the orders by their keys, which have the usual types.
+func (r undoRun) keepByKeys() {
+	r.write(
 		`CREATE TABLE typed (a varchar(9), b date, c decimal(6,2), d uuid, e timestamptz, f bytea, g bool, h timestamp,
 			PRIMARY KEY (a, b, c, d, e, f, g, h))`,
 		`INSERT INTO typed SELECT 'Ä ' || n, date '2020-01-01' + n, n / 4.0, md5(n::text)::uuid,
 			to_timestamp(n + 0.5), '\x00ff', n % 2 = 0, '2020-01-01 10:00:00' FROM generate_series(1, 30) n`)
-	r.edit("steps: [" + restoreSteps[2].text + "]")
+	r.wait("copy")
 	r.loseLog("DELETE FROM orders WHERE id > 100", "UPDATE orders SET state = 'open' WHERE id <= 10",
 		"DELETE FROM typed WHERE g")
 	r.awaitQuestions(2)
@@ -516,7 +516,7 @@ func TestUndo(t *testing.T) {
 		"mask":        {"postgres", all, undoRun.maskSavedRows},
 		"add-columns": {"postgres", all[:1], undoRun.addColumns},
 		"mask-asked":  {"postgres", all[:1], undoRun.maskDuringQuestion},
-		"keep-join":   {"postgres", all, undoRun.keepBehindJoin},
+		"keep":        {"postgres", all, undoRun.keepByKeys},
 		"two-sources": {"postgres", all[:1], undoRun.addSecondSource},
 		"approved":    {"postgres", all[:1], undoRun.removeApprovedColumn},
 		"deployment":  {"postgres", all[:1], undoRun.restoreAfterDeployment},

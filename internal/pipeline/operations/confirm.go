@@ -56,13 +56,13 @@ func (s *Operator) Confirm(ctx context.Context, name string, in api.Confirmation
 		})
 }
 
-// checkKeep refuses to keep rows that a sum cannot include.
+// checkKeep refuses to keep rows that a sum or join cannot include.
 func checkKeep(p *stored.Pipeline, copies *control.Pipeline, ids []control.ID) error {
 	for _, id := range ids {
 		if status.RefusesKeep(p, id, copies.Copy(id)) {
-			return fault.New(fault.Conflict, "The target %q cannot keep rows of table %s: the table belongs to a sum, "+
-				"whose totals would disagree with the copies. Insert the rows at the source, or confirm, which saves "+
-				"them. To keep the rows of other copies, name their tables or their target", id.Target, id.Table)
+			return fault.New(fault.Conflict, "The target %q cannot keep rows of table %s: the table belongs to a sum or "+
+				"join, whose results would disagree with the copies. Insert the rows at the source, or confirm, which "+
+				"saves them. To keep the rows of other copies, name their tables or their target", id.Target, id.Table)
 		}
 	}
 	return nil

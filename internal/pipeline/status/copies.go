@@ -122,10 +122,11 @@ func keepAnswer(pipeline, target, table string) string {
 	return "\nTo keep its rows: " + answerCommand("keep", pipeline, target, table)
 }
 
-// RefusesKeep reports whether the answer keep would leave rows in a copy that belongs to a sum.
+// RefusesKeep reports whether the answer keep would leave rows in a copy that belongs to a sum or
+// join. The step does not have these rows, so its results would disagree with them.
 func RefusesKeep(p *stored.Pipeline, id control.ID, c control.Copy) bool {
 	keepsNoRows := c.Question == control.Unproven || c.Question == control.Unreloadable
-	return c.Phase == control.NeedsConfirmation && !keepsNoRows && IsSummed(p, id.Target, id.Table)
+	return c.Phase == control.NeedsConfirmation && !keepsNoRows && NoUndo(p, id.Target, id.Table) != ""
 }
 
 // withoutRefusedKeep removes the answer keep from the fix of a question if it would be refused.
@@ -134,7 +135,7 @@ func (o Observation) withoutRefusedKeep(target, table, fix string) string {
 	refuses := func(c control.Copy) bool { return RefusesKeep(o.Pipeline, id, c) }
 	rest, isOffered := strings.CutSuffix(fix, keepAnswer(o.Spec.Name, target, table))
 	if isOffered && slices.ContainsFunc(o.CopiesOf(target, table), refuses) {
-		return rest + "\nA sum cannot include kept rows. To keep rows of this copy, insert them at the source."
+		return rest + "\nA sum or join cannot include kept rows. To keep rows of this copy, insert them at the source."
 	}
 	return fix
 }

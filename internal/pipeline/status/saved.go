@@ -49,18 +49,6 @@ func NoUndo(p *stored.Pipeline, target, table string) string {
 	return ""
 }
 
-// IsSummed reports whether a copy belongs to a sum. Kept rows would be in some of its totals, and
-// missing from those that change later.
-func IsSummed(p *stored.Pipeline, target, table string) bool {
-	return slices.ContainsFunc(p.With(api.RoleSource), func(source stored.Member) bool {
-		route := p.Route(source.Part, target)
-		group := GroupOf(route, table)
-		return group != "" && slices.ContainsFunc(route, func(step definition.Step) bool {
-			return step.SumTable() != "" && GroupOf(route, step.SumTable()) == group
-		})
-	})
-}
-
 // StreamsAll reports whether a sink runs, and neither loads nor holds one of some tables.
 func (o Observation) StreamsAll(sink stored.Member, patterns []string) bool {
 	matches, tables := definition.Matcher(patterns...), o.ReportedTables(sink)
