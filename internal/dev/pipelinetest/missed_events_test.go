@@ -50,9 +50,10 @@ func TestMissedEvents(t *testing.T) {
 				"CREATE TABLE quiet (id int PRIMARY KEY)", "INSERT INTO quiet VALUES (1)")
 			cache, cacheURL := httpInbox(t)
 			mails, mailsURL := httpInbox(t)
-			r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: "%s"}], steps: [{mapping: 'row.id != 3'}], targets: [
+			file := fmt.Sprintf(`{pipeline: copy, sources: [{url: "%s"}], steps: [{mapping: 'row.id != 3'}], targets: [
 				{name: db, url: "%s", tables: [t, quiet]}, {name: cache, url: "%s/in"}, {name: mails, url: "%s/in"}]}`,
-				source.url(), r.tg.url, cacheURL, mailsURL))
+				source.url(), r.tg.url, cacheURL, mailsURL)
+			r.apply(file)
 			r.wait("copy")
 
 			r.loseLog("UPDATE t SET v = 1 WHERE id <= 3", "DELETE FROM t WHERE id = 500", "INSERT INTO t VALUES (0, 0)")
@@ -78,6 +79,8 @@ func TestMissedEvents(t *testing.T) {
 			requireTexts(t, "the differences", takeChanges(t, cache, &cacheAt),
 				"t INSERT 0", "t INSERT 1", "t INSERT 2", "t DELETE 500", "uncopied INSERT 1", "uncopied INSERT 2")
 
+			r.apply(strings.Replace(file, "name: mails", "name: letters", 1))
+			requireQuestion("--target letters")
 			output(t, r.pipeline("missed", "accept", "copy"))
 			r.wait("copy")
 			r.awaitStatus("copy", "copy: streaming")

@@ -99,6 +99,7 @@ func (p *Pipeline) IsStalled(target string) bool { return p.loads.stalled[target
 // Advance steps all copies with new facts.
 func (p *Pipeline) Advance(v View, now time.Time) (changes []Transition) {
 	p.view, p.advanced, p.streams = v, now, map[ID]*Stream{}
+	changes = p.followRenames(v.Streams)
 	ids := slices.Collect(maps.Keys(p.copies))
 	add := func(id ID) {
 		if _, known := p.copies[id]; !known {
@@ -132,6 +133,31 @@ func (p *Pipeline) Advance(v View, now time.Time) (changes []Transition) {
 		}
 	}
 	return p.joinChecks(changes, now)
+}
+
+// followRenames gives the states of a sink to its target's new name, with their open questions.
+func (p *Pipeline) followRenames(streams []Stream) (changes []Transition) {
+	targets := map[string][]string{} // by sink
+	for _, s := range streams {
+		targets[s.Connectors.Sink] = append(targets[s.Connectors.Sink], s.Target)
+	}
+	renamed := p.Select(func(id ID, c Copy) bool {
+		names := targets[c.Connectors.Sink]
+		return id.Table != "" && c.Connectors.Sink != "" && len(names) > 0 && !slices.Contains(names, id.Target)
+	})
+	var ends []Transition
+	for _, id := range renamed {
+		c := p.copies[id]
+		delete(p.copies, id)
+		ends = append(ends, Transition{ID: id, Before: c, After: Copy{Phase: Gone}})
+		id.Target = targets[c.Connectors.Sink][0]
+		changes = append(changes, Transition{ID: id, Before: c, After: c})
+	}
+	for _, t := range changes {
+		p.copies[t.ID] = t.After
+	}
+	// The former states go last, so that a crash loses none. Another target may have taken their names.
+	return append(changes, slices.DeleteFunc(ends, func(t Transition) bool { return p.copies[t.ID] != Copy{} })...)
 }
 
 // Apply steps some copies with an input, and with the facts of the last View. Their new orders

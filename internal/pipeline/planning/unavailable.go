@@ -1,6 +1,7 @@
 package planning
 
 import (
+	"cmp"
 	"context"
 	"reflect"
 	"sync"
@@ -8,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/pipeline/revision"
+	"github.com/millrace/millrace/internal/pipeline/stored"
 )
 
 // An edit, such as a new mask, must not wait for a target that is down. So the plan leaves out the
@@ -22,17 +24,21 @@ type memberCheck struct {
 	outage []configdef.Problem
 }
 
-// keepsTarget reports whether an edit leaves the definition of a target as it is, apart from the
-// choice and the content of its rows.
-func keepsTarget(c *revision.Change, name string) bool {
+// formerTarget returns the earlier name of a sink's target, if an edit leaves its definition as it is,
+// apart from its name and the choice and content of its rows. Otherwise it returns "".
+func formerTarget(c *revision.Change, sink stored.Member) string {
+	name := cmp.Or(c.Old.Member(sink.Name).Part, sink.Part) // a renamed target of events keeps its sink
 	if c.Action == api.PlanCreate || c.Action == api.PlanUnchanged || c.Old.End(name).Name == "" {
-		return false
+		return ""
 	}
 	own := func(t api.PipelineTarget) api.PipelineTarget {
 		t.Name, t.Steps, t.When, t.Tables = "", nil, "", nil
 		return t
 	}
-	return reflect.DeepEqual(own(targetIn(c.Old.Spec, name)), own(targetIn(c.Spec, name)))
+	if !reflect.DeepEqual(own(targetIn(c.Old.Spec, name)), own(targetIn(c.Spec, sink.Part))) {
+		return ""
+	}
+	return name
 }
 
 // checkKeptTargets checks the targets that an edit keeps, and returns the results by their sinks.
@@ -41,11 +47,11 @@ func (s *Planner) checkKeptTargets(ctx context.Context, c *revision.Change) map[
 	checks := map[string]*memberCheck{}
 	var running sync.WaitGroup
 	for _, m := range c.Next.With(api.RoleTarget) {
-		if keepsTarget(c, m.Part) {
+		if former := formerTarget(c, m); former != "" {
 			check := &memberCheck{}
 			checks[m.Name] = check
 			running.Go(func() { check.problems = s.cluster.Check(ctx, m.Config) })
-			running.Go(func() { check.outage = s.cluster.Check(ctx, c.Old.End(m.Part).Config) })
+			running.Go(func() { check.outage = s.cluster.Check(ctx, c.Old.End(former).Config) })
 		}
 	}
 	running.Wait()
