@@ -107,8 +107,8 @@ func (s *Operator) changeInPlace(ctx context.Context, spec api.PipelineSpec, pla
 // knownTables includes the tables that have a problem at the source, and have never reached a target.
 func knownTables(o status.Observation) []string {
 	known := slices.Clone(o.Spec.Paused)
-	for _, t := range o.Tables() {
-		known = append(known, t.Table)
+	for _, id := range knownCopies(o) {
+		known = append(known, id.Table)
 	}
 	for _, m := range o.With(api.RoleSource) {
 		known = append(known, status.HelperTables(o.Reports[m.Name].Tasks)...)
@@ -117,6 +117,25 @@ func knownTables(o status.Observation) []string {
 		}
 	}
 	return known
+}
+
+// knownCopies includes the copies of a sink that reports none, because it has restarted while its
+// target is down.
+func knownCopies(o status.Observation) (ids []control.ID) {
+	for _, t := range o.Tables() {
+		ids = append(ids, control.ID{Source: t.Source, Target: t.Target, Table: t.Table})
+	}
+	isSelected, isSilent := definition.Selection(o.Spec), map[string]bool{}
+	for _, sink := range o.With(api.RoleTarget) {
+		isSilent[sink.Part] = len(o.ReportedTables(sink)) == 0
+	}
+	for id := range o.CopyStates {
+		if id.Table != "" && isSilent[id.Target] && isSelected(id.Table) {
+			ids = append(ids, id)
+		}
+	}
+	slices.SortFunc(ids, control.ID.Compare)
+	return slices.Compact(ids)
 }
 
 // creatorOf returns the table of which a function makes the named one. It returns other names unchanged.
@@ -176,12 +195,12 @@ func (s *Operator) addTable(ctx context.Context, spec api.PipelineSpec, name str
 // reloadTable orders the reload of a source's table for all targets.
 func (s *Operator) reloadTable(ctx context.Context, o status.Observation, table string) error {
 	var ids []control.ID
-	sources, tables := o.With(api.RoleSource), o.Tables()
+	sources, known := o.With(api.RoleSource), knownCopies(o)
 	for _, m := range sources {
 		var copies []control.ID
-		for _, t := range tables {
-			if t.Source == m.Part && o.InputOf(t.Table) == table {
-				copies = append(copies, control.ID{Source: t.Source, Target: t.Target, Table: t.Table})
+		for _, id := range known {
+			if id.Source == m.Part && o.InputOf(id.Table) == table {
+				copies = append(copies, id)
 			}
 		}
 		if len(sources) > 1 && len(copies) == 0 {
