@@ -105,10 +105,13 @@ func (c *catalog) reportHolds(durable func(kafka.TopicPartition) int64) {
 }
 
 func (c *catalog) findingOf(t *table, h *hold) connectors.Finding {
+	correction := "correct the cause; the sink then continues by itself"
+	if c.Pipeline == "" { // only Millrace trims the topics of a pipeline
+		correction = "correct the cause before Kafka deletes the records; the sink then continues by itself"
+	}
 	f := connectors.Finding{
 		Code: cmp.Or(h.Code, connectors.CodeTableSuspended), Table: cmp.Or(t.Name, h.target), Source: t.Source,
-		Fix:      "correct the cause before Kafka deletes the records; the sink then continues by itself",
-		Mentions: h.Mentions,
+		Fix: correction, Mentions: h.Mentions,
 	}
 	what, cause := "topic "+t.tp.Topic, h.Cause
 	if h.lost {
@@ -135,7 +138,7 @@ func (c *catalog) findingOf(t *table, h *hold) connectors.Finding {
 	} else if t.Name != "" && c.Settings.Events { // a reload would not replace the changes
 		what, f.Fix = "table "+t.Name, ""
 		if f.Action = connectors.ActionReset; !h.lost {
-			f.Action, f.Fix = "", "correct the cause before Kafka deletes the records; the sink then continues by itself"
+			f.Action, f.Fix = "", correction
 		}
 	} else if t.Name != "" {
 		what, f.Action = "table "+t.Name, connectors.ActionReload
