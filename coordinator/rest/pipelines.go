@@ -48,6 +48,7 @@ func pipelineRoutes() []route {
 			query: []param{
 				{name: string(api.Clean), boolean: true, about: "true: also remove its topics."},
 				{name: string(api.KeepSlots), boolean: true, about: "true: leave its slots and publications."},
+				discardParams[0],
 			},
 			about: "Delete a pipeline with its connectors, slots and publications. The copied tables stay.",
 		},
@@ -164,7 +165,10 @@ func putPipeline(s *Server, r *http.Request) (int, any, error) {
 }
 
 func deletePipeline(s *Server, r *http.Request) (int, any, error) {
-	removal := rollout.Removal{Clean: hasOption(r, api.Clean), KeepsSlots: hasOption(r, api.KeepSlots)}
+	removal := rollout.Removal{
+		Clean: hasOption(r, api.Clean), KeepsSlots: hasOption(r, api.KeepSlots),
+		DiscardsWaiting: hasOption(r, api.DiscardWaiting),
+	}
 	out, err := s.opts.Herder.Pipelines().Rollout.Delete(r.Context(), seg(r, 3), removal)
 	return http.StatusOK, out, err
 }

@@ -16,7 +16,7 @@ func pipelinePath(name string) string { return Prefix + "/pipelines/" + url.Path
 type PipelineOption string
 
 const (
-	// DiscardWaiting lets an edit or reload give up the changes that it cannot deliver first.
+	// DiscardWaiting lets an edit, reload or deletion give up the changes that it cannot deliver first.
 	DiscardWaiting PipelineOption = "discard_waiting"
 	// KeepSlots makes a deletion leave the sources' slots and publications.
 	KeepSlots PipelineOption = "keep_slots"

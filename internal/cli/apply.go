@@ -246,7 +246,7 @@ func showPlan(w io.Writer, steps []step) {
 
 // carryOut does what the plan says and tells each step on the error output. It goes on after a failure: the others do not depend on it,
 // and a second run does what is left.
-func (c *client) carryOut(cmd *cobra.Command, steps []step, onPut, onDelete api.PipelineOption) error {
+func (c *client) carryOut(cmd *cobra.Command, steps []step, discards, keepsSlots api.PipelineOption) error {
 	var failed []error
 	for _, s := range steps {
 		var err error
@@ -254,7 +254,7 @@ func (c *client) carryOut(cmd *cobra.Command, steps []step, onPut, onDelete api.
 		case s.Action == "unchanged":
 			continue
 		case s.Pipeline != "":
-			err = c.applyPipeline(cmd, s, onPut, onDelete)
+			err = c.applyPipeline(cmd, s, discards, keepsSlots)
 		case s.Action == "create":
 			_, err = c.api().CreateIn(cmd.Context(), s.want.state, s.Connector, s.want.config)
 		case s.Action == "change":

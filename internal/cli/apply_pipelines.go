@@ -83,15 +83,15 @@ func (c *client) prunePipelines(ctx context.Context, steps []step, have map[stri
 	return steps, nil
 }
 
-func (c *client) applyPipeline(cmd *cobra.Command, s step, onPut, onDelete api.PipelineOption) error {
+func (c *client) applyPipeline(cmd *cobra.Command, s step, discards, keepsSlots api.PipelineOption) error {
 	if s.Action == "delete" {
-		deleted, err := c.api().DeletePipeline(cmd.Context(), s.Pipeline, false, onDelete)
+		deleted, err := c.api().DeletePipeline(cmd.Context(), s.Pipeline, false, discards, keepsSlots)
 		if err == nil {
 			showLeftovers(cmd.ErrOrStderr(), deleted.Leftovers)
 		}
 		return err
 	}
-	stored, err := c.api().PutPipeline(cmd.Context(), s.spec, onPut)
+	stored, err := c.api().PutPipeline(cmd.Context(), s.spec, discards)
 	if err == nil {
 		showLeftovers(cmd.ErrOrStderr(), stored.Leftovers)
 	}

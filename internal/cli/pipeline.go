@@ -109,12 +109,13 @@ func pipelineGetCommand(c *client) *cobra.Command {
 }
 
 func pipelineDeleteCommand(c *client) *cobra.Command {
-	var clean, keepSlots bool
+	var clean, keepSlots, discards bool
 	cmd := &cobra.Command{
 		Use: "delete NAME", Short: "Delete a pipeline with its slots; the copied tables stay",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			deleted, err := c.api().DeletePipeline(cmd.Context(), args[0], clean, api.KeepSlots.If(keepSlots))
+			deleted, err := c.api().DeletePipeline(cmd.Context(), args[0], clean, api.KeepSlots.If(keepSlots),
+				api.DiscardWaiting.If(discards))
 			if err != nil {
 				return err
 			}
@@ -128,6 +129,7 @@ func pipelineDeleteCommand(c *client) *cobra.Command {
 		"Also remove its topics. Otherwise the command lists them.")
 	cmd.Flags().BoolVar(&keepSlots, "keep-slots", false,
 		"Leave its replication slots and publications. The source then keeps its log until you drop them.")
+	addDiscardFlag(cmd, &discards)
 	return cmd
 }
 

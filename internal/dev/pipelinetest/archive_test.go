@@ -28,7 +28,8 @@ func TestArchiveIsRepaired(t *testing.T) {
 			m.apply(fmt.Sprintf(`{pipeline: app, sources: [{url: '%s', config: {%s}}], steps: [%s],
   targets: [{url: '%s', config: {%s}}]}`, source.url(), c.source, c.steps, target.url(), c.target))
 			t.Cleanup(func() {
-				_, err := api.NewClient(m.REST).DeletePipeline(context.WithoutCancel(t.Context()), "app", true)
+				_, err := api.NewClient(m.REST).DeletePipeline(context.WithoutCancel(t.Context()), "app", true,
+					api.DiscardWaiting)
 				check(t, err)
 			})
 			m.wait()

@@ -70,7 +70,8 @@ func startMaskProof(t *testing.T, source *database) *proofRun {
 	}
 	check(t, r.applySpec(spec))
 	t.Cleanup(func() { // the slot would keep the database
-		_, err := api.NewClient(r.REST).DeletePipeline(context.WithoutCancel(t.Context()), "shop", true)
+		_, err := api.NewClient(r.REST).DeletePipeline(context.WithoutCancel(t.Context()), "shop", true,
+			api.DiscardWaiting)
 		check(t, err)
 	})
 	output(t, r.pipeline("wait", "shop", "--timeout", waitLimit.String()))

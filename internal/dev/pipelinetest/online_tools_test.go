@@ -51,7 +51,8 @@ func (r *toolRun) create() {
 		{join: {table: orders, with: {user: {table: users, on: uid=id, columns: [email, n]}}}}]}`,
 		r.source.url(), r.target.url))
 	r.t.Cleanup(func() { // the slot would keep the database
-		_, err := api.NewClient(r.REST).DeletePipeline(context.WithoutCancel(r.t.Context()), "shop", true)
+		_, err := api.NewClient(r.REST).DeletePipeline(context.WithoutCancel(r.t.Context()), "shop", true,
+			api.DiscardWaiting)
 		check(r.t, err)
 	})
 }

@@ -61,7 +61,8 @@ func TestProofEdges(t *testing.T) {
 	execute(t, source.db, proofEdgeTables)
 	r.apply(fmt.Sprintf(proofEdgePipeline, source.url(), copied.url()))
 	t.Cleanup(func() {
-		_, err := api.NewClient(r.REST).DeletePipeline(context.WithoutCancel(t.Context()), "shop", true)
+		_, err := api.NewClient(r.REST).DeletePipeline(context.WithoutCancel(t.Context()), "shop", true,
+			api.DiscardWaiting)
 		check(t, err)
 	})
 	r.wait("shop")

@@ -151,7 +151,7 @@ func startProof(t *testing.T, source *database, kinds []string) *proofRun {
 	check(t, r.applySpec(spec))
 	t.Cleanup(func() { // the slot would keep the database
 		ctx := context.WithoutCancel(t.Context())
-		_, err := api.NewClient(r.REST).DeletePipeline(ctx, "shop", true)
+		_, err := api.NewClient(r.REST).DeletePipeline(ctx, "shop", true, api.DiscardWaiting)
 		check(t, err)
 	})
 	output(t, r.pipeline("wait", "shop", "--timeout", waitLimit.String()))

@@ -36,7 +36,9 @@ func newWayBack(t *testing.T, from, to string) wayBack {
 	w.node = startNode(t)
 	t.Cleanup(func() { // the slots would keep the databases
 		for _, name := range []string{"p", "p-back"} {
-			_, _ = api.NewClient(w.REST).DeletePipeline(context.WithoutCancel(t.Context()), name, true) // it may not exist
+			// It may not exist.
+			_, _ = api.NewClient(w.REST).DeletePipeline(context.WithoutCancel(t.Context()), name, true,
+				api.DiscardWaiting)
 		}
 	})
 	return w

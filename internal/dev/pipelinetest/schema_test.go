@@ -33,7 +33,8 @@ func (m move) create(flags ...string) (plan string) {
 	flags = append([]string{"create", "app", "--from", m.source.url(), "--to", m.target.url()}, flags...)
 	plan = m.run(append(flags, "--for", "application")...)
 	m.t.Cleanup(func() { // the slot would keep the database
-		_, err := api.NewClient(m.REST).DeletePipeline(context.WithoutCancel(m.t.Context()), "app", true)
+		_, err := api.NewClient(m.REST).DeletePipeline(context.WithoutCancel(m.t.Context()), "app", true,
+			api.DiscardWaiting)
 		check(m.t, err)
 	})
 	return plan

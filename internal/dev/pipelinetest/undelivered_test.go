@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -163,6 +164,64 @@ func TestEditsDeliverFirst(t *testing.T) {
 	}
 	n.wait("p")
 	output(t, n.pipeline("delete", "p"))
+}
+
+// The source reads a long transaction when the requests come, so the later changes are only in its log.
+func TestRemovalsDeliverFirst(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	source, n := postgresDatabase(t, "REPLICATION"), startNode(t)
+	execute(t, source.db, "CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (LIKE a INCLUDING ALL); "+
+		"CREATE TABLE other (id int)")
+	hook, hookURL := httpInbox(t)
+	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], tables: [a, b], targets: [{name: hook, url: "%s/in"}]}`,
+		source.url(), hookURL))
+	n.wait("p")
+	insertUnread := func(statement string) {
+		output(t, n.pipeline("pause", "p"))
+		n.awaitStatus("p", "p: paused")
+		execute(t, source.db, "INSERT INTO other SELECT generate_series(1, 200000)")
+		execute(t, source.db, statement)
+		n.prints("The source is paused", "delete", "p", "--clean")
+		output(t, n.pipeline("resume", "p"))
+	}
+	var taken int
+	insertUnread("INSERT INTO b VALUES (1)")
+	output(t, n.pipeline("table", "remove", "p", "b"))
+	requireTexts(t, "the removed table", takeChanges(t, hook, &taken), "b INSERT 1")
+	insertUnread("INSERT INTO a VALUES (2)")
+	output(t, n.pipeline("delete", "p", "--clean"))
+	requireTexts(t, "the deleted pipeline", takeChanges(t, hook, &taken), "a INSERT 2")
+}
+
+// During an outage, a table can reload, but the pipeline cannot go without the waiting changes.
+func TestRequestsDuringAnOutage(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	source, target, n := postgresDatabase(t, "REPLICATION"), postgresDatabase(t, ""), startNode(t)
+	execute(t, source.db, "CREATE TABLE a (id int PRIMARY KEY, v text); INSERT INTO a VALUES (1, 'first')")
+	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer hook.Close()
+	file := func(hookName, steps string) string {
+		return fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], targets: [{name: copy, url: %q, steps: [%s]},
+			{%s url: "%s/in"}]}`, source.url(), target.url(), steps, hookName, hook.URL)
+	}
+	n.apply(file("name: first,", ""))
+	n.wait("p")
+	hook.Close()
+	admit := target.shutOut(t)
+	execute(t, source.db, "INSERT INTO a VALUES (2, 'waiting')")
+	n.awaitInKafka("p", "waiting")
+	n.apply(file("name: second,", `{mapping: 'row.with({"tag": 1})'}`))
+	output(t, n.pipeline("table", "reload", "p", "a"))
+	admit()
+	awaitRows(t, target, "SELECT count(tag) FROM a", "2")
+
+	n.prints(`still wait in Kafka for the target "second"`, "delete", "p", "--clean")
+	execute(t, source.db, "INSERT INTO a VALUES (3, 'after the refusal')")
+	awaitRows(t, target, "SELECT count(tag) FROM a", "3")
+	output(t, n.pipeline("delete", "p", "--clean", "--discard-waiting"))
+	requireResult(t, source, "SELECT slot_name FROM pg_replication_slots WHERE database = current_database()")
 }
 
 // hookSender posts payments to a webhook.

@@ -53,6 +53,21 @@ func (c *Change) Cuts(cluster stored.Cluster) (cuts []Cut) {
 	return cuts
 }
 
+// CutsOfDeletion returns the ways of a pipeline whose targets need their waiting changes.
+func CutsOfDeletion(p *stored.Pipeline) (cuts []Cut) {
+	for _, chain := range p.Chains() {
+		cut := Cut{
+			Route: p.RouteOf(chain), Chain: chain, Queues: chain,
+			Selects: func(table string) bool { return p.Delivers(chain.Sink().Part, table) },
+		}
+		cut.SkipsLoads = cut.HasSameRows && !chain.Sink().AsTarget().Events
+		if cut.Need() != backlog.NoNeed {
+			cuts = append(cuts, cut)
+		}
+	}
+	return cuts
+}
+
 func (c *Change) cutOf(chain stored.Chain) (_ Cut, isCut bool) {
 	sink, next := chain.Sink(), c.Next.Member(chain.Sink().Name)
 	isGone := func(m stored.Member) bool { return c.Next.Member(m.Name).Name == "" }

@@ -3,7 +3,6 @@ package rollout
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -14,12 +13,10 @@ import (
 	"github.com/millrace/millrace/internal/function/finished"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/pipeline/backlog"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/pipeline/live"
 	"github.com/millrace/millrace/internal/pipeline/planning"
-	"github.com/millrace/millrace/internal/pipeline/revision"
 	"github.com/millrace/millrace/internal/pipeline/status"
 	"github.com/millrace/millrace/internal/pipeline/stored"
 	"github.com/millrace/millrace/internal/verify/contract"
@@ -100,11 +97,8 @@ func cleanMember(ctx context.Context, m stored.Member) error {
 }
 
 // releaseTopics deletes the topics of deleted connectors if remove is set. It returns the topics
-// that remain. Nobody trims these any more, so Kafka's retention applies to them, except to the
-// kept ones.
-func (s topicCleaner) releaseTopics(
-	ctx context.Context, p *stored.Pipeline, remove bool, kept ...string,
-) (left []api.Leftover) {
+// that remain. Nobody trims these any more, so Kafka's retention applies to them.
+func (s topicCleaner) releaseTopics(ctx context.Context, p *stored.Pipeline, remove bool) (left []api.Leftover) {
 	ctx, cancel := context.WithTimeout(ctx, kafka.TopicChangeLimit)
 	defer cancel()
 	for _, m := range p.Members { // most have no such topic, so it is never listed as left
@@ -117,7 +111,7 @@ func (s topicCleaner) releaseTopics(
 	}
 	for _, topic := range s.live.TopicsOf(p) {
 		readers := s.strandedReaders(topic)
-		if (len(readers) > 0 || !remove) && !slices.Contains(kept, topic) {
+		if len(readers) > 0 || !remove {
 			_ = s.cluster.ExpireTopic(ctx, topic) // the user is told to delete it
 		}
 		if len(readers) > 0 {
@@ -135,37 +129,6 @@ func (s topicCleaner) releaseTopics(
 		left = append(left, api.Leftover{Message: message, Fix: "Delete it with Kafka's tools."})
 	}
 	return left
-}
-
-// undelivered returns the topics of a stopped pipeline that have changes which no load could
-// replace, and describes these. It returns all topics if it cannot tell.
-func (s topicCleaner) undelivered(ctx context.Context, p *stored.Pipeline) (topics []string, left []api.Leftover) {
-	ctx, cancel := context.WithTimeout(ctx, stored.CleanTime)
-	defer cancel()
-	state, err := s.cluster.Backlog(ctx, p)
-	if err != nil {
-		return s.live.TopicsOf(p), nil
-	}
-	for _, chain := range p.Chains() {
-		cut := revision.Cut{
-			Route: p.RouteOf(chain), Chain: chain, Queues: chain,
-			Selects: func(table string) bool { return p.Delivers(chain.Sink().Part, table) },
-		}
-		if cut.Need() == backlog.NoNeed {
-			continue
-		}
-		waiting, err := cut.Find(ctx, s.cluster, state)
-		if waiting != nil || err != nil {
-			topics = append(topics, s.live.TopicsOf(&stored.Pipeline{Members: chain})...)
-		}
-		if waiting != nil {
-			left = append(left, api.Leftover{
-				Message: cut.Describe(waiting) + ". Their topics do not expire.",
-				Fix:     "Read them with millrace topic tail, and then delete the topics.",
-			})
-		}
-	}
-	return topics, left
 }
 
 // releaseTargets tells the targets that a pipeline was deleted. It must run before cleanTargets.

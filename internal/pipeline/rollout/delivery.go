@@ -21,20 +21,35 @@ const (
 	flushEvery = time.Second
 )
 
-// delivery waits until the changes on some cuts have arrived, or refuses their edit.
+// ending describes an edit or a deletion by the ways that it ends.
+type ending struct {
+	old *stored.Pipeline
+	// refuses reports whether the request must fail if changes still wait on a way.
+	refuses func(revision.Cut) bool
+	refusal func(revision.Cut, *stored.Waiting) error
+}
+
+func endingOf(c *revision.Change) ending {
+	refusal := func(cut revision.Cut, waiting *stored.Waiting) error { return refuseCut(c, cut, waiting) }
+	return ending{old: c.Old, refuses: c.Refuses, refusal: refusal}
+}
+
+// delivery waits until the changes on some cuts have arrived, or refuses their request.
 type delivery struct {
+	ending
 	cluster stored.Cluster
-	change  *revision.Change
 	cuts    []revision.Cut
 	// sourcesRun means that further changes arrive, so that only the present ones are awaited.
 	sourcesRun bool
 
-	ends      map[string]backlog.Range
+	// ends has the offset behind the awaited records of each topic.
+	ends      map[string]int64
 	flushedAt time.Time
 }
 
 func (d *delivery) await(ctx context.Context) error {
 	deadline := time.Now().Add(revision.HandOverTime)
+	d.ends = map[string]int64{}
 	for len(d.cuts) > 0 {
 		if err := d.check(ctx, time.Now().After(deadline)); err != nil {
 			return err
@@ -48,46 +63,61 @@ func (d *delivery) await(ctx context.Context) error {
 
 // check removes the cuts that need no further wait.
 func (d *delivery) check(ctx context.Context, isLate bool) error {
-	state, err := d.cluster.Backlog(ctx, d.change.Old)
+	state, err := d.cluster.Backlog(ctx, d.old)
 	if err != nil {
-		return unreadBacklog(err)
-	}
-	if d.ends == nil {
-		d.ends = state.Topics
+		return d.giveUp(err)
 	}
 	for topic, now := range state.Topics {
-		if d.sourcesRun {
-			state.Topics[topic] = backlog.Range{First: now.First, End: min(now.End, d.ends[topic].End)}
+		if _, isKnown := d.ends[topic]; !isKnown || !d.sourcesRun {
+			d.ends[topic] = now.End
 		}
+		state.Topics[topic] = backlog.Range{First: now.First, End: min(now.End, d.ends[topic])}
 	}
 	var open []revision.Cut
 	var gatherers []string
 	for _, cut := range d.cuts {
 		waiting, err := cut.Find(ctx, d.cluster, state)
 		if err != nil {
-			return unreadBacklog(err)
-		}
-		if waiting == nil && cut.IsPartial && cut.Source().State == stored.Paused && d.change.Refuses(cut) {
-			return refuseUnread(cut)
+			return d.giveUp(err)
 		}
 		if waiting == nil {
 			continue
 		}
 		isHalted := slices.ContainsFunc(cut.Chain[1:], func(m stored.Member) bool { return m.State != stored.Running })
 		isStuck, isTroubled := isLate || isHalted || waiting.IsHeld, cut.IsTroubled(d.cluster)
-		if d.change.Refuses(cut) && isStuck {
-			return refuseCut(d.change, cut, waiting)
+		if d.refuses(cut) && isStuck {
+			return d.refusal(cut, waiting)
 		}
-		if !d.change.Refuses(cut) && (isStuck || isTroubled) {
+		if !d.refuses(cut) && (isStuck || isTroubled) {
 			continue
 		}
 		open = append(open, cut)
+		d.reopenEnds(cut, waiting.Reader)
 		if sink := cut.Sink(); waiting.Reader == sink.Name && sink.Gathers() {
 			gatherers = revision.AppendNew(gatherers, sink.Name)
 		}
 	}
 	d.cuts = open
 	d.flush(ctx, gatherers)
+	return nil
+}
+
+// reopenEnds forgets the ends of the topics behind a step, which has yet to write its results there.
+func (d *delivery) reopenEnds(cut revision.Cut, reader string) {
+	isBehind := false
+	for _, writer := range cut.Chain[:len(cut.Chain)-1] {
+		if isBehind = isBehind || writer.Name == reader; isBehind {
+			delete(d.ends, writer.Topic())
+		}
+	}
+}
+
+// giveUp ends the wait after an error of Kafka.
+func (d *delivery) giveUp(err error) error {
+	if slices.ContainsFunc(d.cuts, d.refuses) {
+		return unreadBacklog(err)
+	}
+	d.cuts = nil
 	return nil
 }
 
@@ -105,13 +135,6 @@ func (d *delivery) flush(ctx context.Context, sinks []string) {
 
 func unreadBacklog(err error) error {
 	return fault.New(fault.Unavailable, "Nothing was changed: cannot check for undelivered changes: %v", err)
-}
-
-// refuseUnread refuses to remove a table from a paused source, whose log may have changes of it.
-func refuseUnread(cut revision.Cut) error {
-	return fault.New(fault.Conflict, "Nothing was changed. The source is paused, so its log may have changes of a "+
-		"table that this request removes. The target %q needs them because %s. Repeat the request when the pipeline "+
-		"runs and has caught up. To give them up, repeat it with --discard-waiting", cut.Sink().Part, cut.Need())
 }
 
 func refuseCut(c *revision.Change, cut revision.Cut, waiting *stored.Waiting) error {

@@ -34,10 +34,42 @@ func (s drainer) checkFirst(ctx context.Context, c *revision.Change) error {
 	if err := s.refuseUnfinished(c); err != nil {
 		return err
 	}
-	cuts := slices.DeleteFunc(c.Cuts(s.cluster), func(cut revision.Cut) bool {
-		return !cut.IsPartial && (!c.Refuses(cut) || !cut.IsTroubled(s.cluster))
+	e, cuts := endingOf(c), c.Cuts(s.cluster)
+	partial := slices.DeleteFunc(slices.Clone(cuts), func(cut revision.Cut) bool { return !cut.IsPartial })
+	if err := s.readLogs(ctx, e, partial); err != nil {
+		return err
+	}
+	return s.deliverPresent(ctx, e, cuts)
+}
+
+// deliverPresent waits for those changes on some cuts that need running sources, or that may cause a
+// refusal.
+func (s drainer) deliverPresent(ctx context.Context, e ending, cuts []revision.Cut) error {
+	s.awaitSlowSteps(ctx, e.old, cuts)
+	cuts = slices.DeleteFunc(slices.Clone(cuts), func(cut revision.Cut) bool {
+		return !cut.IsPartial && (!e.refuses(cut) || !cut.IsTroubled(s.cluster))
 	})
-	return (&delivery{cluster: s.cluster, change: c, cuts: cuts, sourcesRun: true}).await(ctx)
+	return (&delivery{ending: e, cluster: s.cluster, cuts: cuts, sourcesRun: true}).await(ctx)
+}
+
+// awaitSlowSteps gives the queues of slow steps some time. A stopped source would not empty them.
+func (s drainer) awaitSlowSteps(ctx context.Context, p *stored.Pipeline, cuts []revision.Cut) {
+	ctx, cancel := context.WithTimeout(ctx, revision.HandOverTime)
+	defer cancel()
+	hasQueue := func(cut revision.Cut) bool {
+		stream := s.live.Observe(p).Stream(cut.Source(), cut.Sink())
+		for table, facts := range stream.Tables {
+			if facts.Queued && len(cut.Queues) > 0 && cut.Selects(table) {
+				return stream.Running && !stream.Parked
+			}
+		}
+		return false
+	}
+	for slices.ContainsFunc(cuts, hasQueue) {
+		if backoff.Sleep(ctx, deliveryPoll) != nil {
+			return
+		}
+	}
 }
 
 // wholeCuts returns the cuts that need stopped sources.
@@ -52,13 +84,18 @@ func (s drainer) drain(ctx context.Context, c *revision.Change) error {
 	if len(cuts) == 0 {
 		return nil
 	}
-	if err := s.stopSources(ctx, c.Old); err != nil {
-		return err
-	}
-	if err := (&delivery{cluster: s.cluster, change: c, cuts: cuts}).await(ctx); err != nil {
+	if err := s.deliverAll(ctx, endingOf(c), cuts); err != nil {
 		return err
 	}
 	return s.refuseUnfinished(c)
+}
+
+// deliverAll stops the sources, and waits for the changes on some cuts.
+func (s drainer) deliverAll(ctx context.Context, e ending, cuts []revision.Cut) error {
+	if err := s.stopSources(ctx, e.old); err != nil {
+		return err
+	}
+	return (&delivery{ending: e, cluster: s.cluster, cuts: cuts}).await(ctx)
 }
 
 func (s drainer) stopSources(ctx context.Context, p *stored.Pipeline) error {

@@ -49,11 +49,12 @@ func (s *Runner) FinishChange(ctx context.Context, name string) error {
 	if time.Now().Before(last.retryAt) {
 		return last.err
 	}
+	isReversible := p.Intent.Stage == stored.StageStop || p.Intent.Stage == stored.StageDelete
 	err := s.finish(ctx, p)
 	switch {
 	case err == nil:
 		return nil
-	case fault.KindOf(err) == fault.Conflict && p.Intent.Stage == stored.StageStop && s.Abandon(ctx, name):
+	case fault.KindOf(err) == fault.Conflict && isReversible && s.Abandon(ctx, name):
 		return fault.New(fault.Conflict, "An interrupted change was undone. %v", err)
 	}
 	err = fault.New(fault.Unavailable, "An interrupted change is not finished yet, and the leader tries again: %v", err)
@@ -90,8 +91,8 @@ func (s *Runner) finish(ctx context.Context, p *stored.Pipeline) (err error) {
 	return err
 }
 
-// Abandon gives up a change whose definition is not stored yet, and reports whether it has. After
-// a deletion the pipeline stays stopped, because a slot may be gone.
+// Abandon gives up a change whose definition is not stored yet, and reports whether it has. A
+// deletion that has begun to remove objects leaves the pipeline stopped, because a slot may be gone.
 func (s *Runner) Abandon(ctx context.Context, name string) bool {
 	p := s.unfinished(name)
 	if p == nil || p.Intent == nil || !slices.Contains([]stored.Stage{stored.StageStop, stored.StageDelete, StageReplay},

@@ -78,7 +78,7 @@ func (s *Runner) retireCarrier(ctx context.Context, owner string) []api.Leftover
 		return nil
 	}
 	if s.drainCarrier(ctx, owner) {
-		return s.deleteCarrier(ctx, owner, false)
+		return s.deleteCarrier(ctx, owner, Removal{})
 	}
 	name := owner + definition.CarrierSuffix
 	return []api.Leftover{{
@@ -124,19 +124,19 @@ func (s *Runner) mayStillReport(owner string) bool {
 }
 
 // deleteCarrier deletes the carrier of a pipeline, if there is one.
-func (s *Runner) deleteCarrier(ctx context.Context, owner string, clean bool) []api.Leftover {
+func (s *Runner) deleteCarrier(ctx context.Context, owner string, r Removal) []api.Leftover {
 	carrier := s.live.CarrierOf(owner)
 	if carrier == nil {
 		return nil
 	}
-	deleted, err := s.delete(ctx, carrier.Spec.Name, Removal{Clean: clean})
+	deleted, err := s.delete(ctx, carrier.Spec.Name, r)
 	if err != nil {
 		return []api.Leftover{{
 			Message: fmt.Sprintf("The pipeline %s still exists: %v", carrier.Spec.Name, err), Fix: "Delete it.",
 		}}
 	}
 	topic := definition.ReportsTopic(s.cluster.TopicPrefix(), owner)
-	if clean && s.cluster.DeleteTopic(ctx, topic) == nil {
+	if r.Clean && s.cluster.DeleteTopic(ctx, topic) == nil {
 		return deleted.Leftovers
 	}
 	_ = s.cluster.ExpireTopic(ctx, topic) // the user is told to delete it

@@ -14,7 +14,8 @@ import (
 //	stop ──► start ──► (none)      delete ──► (no pipeline)
 //
 // One Raft command stores the next definition and the stage start. Nothing is removed before it, so
-// the stage stop can be undone. An intent has secrets, as the spec does: never show or log it.
+// the stage stop can be undone. So can the stage delete while it delivers, and only then it has Before.
+// An intent has secrets, as the spec does: never show or log it.
 type Intent struct {
 	Stage Stage `json:"stage"`
 	// Before and After have the states of the connectors without and with the change.
@@ -30,6 +31,8 @@ type Intent struct {
 	Clean bool `json:"clean,omitempty"`
 	// KeepsSlots makes that stage leave the sources' slots and publications.
 	KeepsSlots bool `json:"keeps_slots,omitempty"`
+	// DiscardsWaiting makes that stage give up the changes that it cannot deliver first.
+	DiscardsWaiting bool `json:"discards_waiting,omitempty"`
 	// Replay is set in the stage replay.
 	Replay *Replay `json:"replay,omitempty"`
 }

@@ -5,6 +5,7 @@ import { useState } from 'preact/hooks'
 import { pipelinePath, type Incident, type Leftover, type PipelineSpec, type StoredPipeline } from './api-pipelines.ts'
 import type { Status } from './api-status.ts'
 import { ask, get } from './api.ts'
+import { DiscardChoice } from './discard-choice.tsx'
 import { PipelineFunctions } from './function-load.tsx'
 import { may, me, overview } from './live.ts'
 import { Ago, Answered, attempt, duration, number, question, Table, useAnswer, useEvery } from './parts.tsx'
@@ -146,24 +147,28 @@ function Actions(p: { name: string; state: string; deleted: (left: Leftover[]) =
   const confirmDelete = (): void => {
     let clean = false
     let keepSlots = false
+    let discards = false
     question.value = {
       title: t.deleteTitle(p.name),
       text: t.deleteText,
       detail: (
-        <p>
-          <label>
-            <input type="checkbox" onChange={(e) => (clean = e.currentTarget.checked)} /> {t.clean}
-          </label>
-          <br />
-          <label>
-            <input type="checkbox" onChange={(e) => (keepSlots = e.currentTarget.checked)} /> {t.keepSlots}
-          </label>
-        </p>
+        <>
+          <p>
+            <label>
+              <input type="checkbox" onChange={(e) => (clean = e.currentTarget.checked)} /> {t.clean}
+            </label>
+            <br />
+            <label>
+              <input type="checkbox" onChange={(e) => (keepSlots = e.currentTarget.checked)} /> {t.keepSlots}
+            </label>
+          </p>
+          <DiscardChoice change={(checked) => (discards = checked)} />
+        </>
       ),
       action: t.delete,
       danger: true,
       run: async () => {
-        const query = `?clean=${clean}&keep_slots=${keepSlots}`
+        const query = `?clean=${clean}&keep_slots=${keepSlots}&discard_waiting=${discards}`
         const { leftovers } = await ask<{ leftovers: Leftover[] }>('DELETE', pipelinePath(p.name, query))
         p.deleted(leftovers)
       },
