@@ -38,7 +38,9 @@ func (k *connectors) list(ctx context.Context) ([]resource, error) {
 	return out, nil
 }
 
-func (k *connectors) remove(ctx context.Context, name string) error { return k.rest.Delete(ctx, name) }
+func (k *connectors) remove(ctx context.Context, o resource) error {
+	return k.rest.Delete(ctx, o.Target())
+}
 
 // states of spec.state, as REST has them.
 var states = map[string]string{"": "RUNNING", "running": "RUNNING", "paused": "PAUSED", "stopped": "STOPPED"}

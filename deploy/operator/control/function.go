@@ -33,8 +33,8 @@ func (k *functions) list(ctx context.Context) ([]resource, error) {
 	return out, nil
 }
 
-func (k *functions) remove(ctx context.Context, name string) error {
-	return k.rest.DeleteFunction(ctx, name)
+func (k *functions) remove(ctx context.Context, o resource) error {
+	return k.rest.DeleteFunction(ctx, o.Target())
 }
 
 func (k *functions) sync(ctx context.Context, o resource) (verdict, error) {

@@ -39,8 +39,8 @@ type kind interface {
 	// sync brings the cluster to what the resource says, and fills in the status. Its errors are refusals, or pass by
 	// themselves.
 	sync(ctx context.Context, o resource) (verdict, error)
-	// remove deletes what the resource names.
-	remove(ctx context.Context, name string) error
+	// remove deletes what the resource names. After a refusal, the resource stays.
+	remove(ctx context.Context, o resource) error
 }
 
 // verdict is the condition Ready, and when to look again; 0: when something changes.
@@ -224,7 +224,10 @@ func (l *loop) remove(ctx context.Context, o resource) (time.Duration, error) {
 	if o.Common().Owned && !o.Kept() {
 		err := l.down()
 		if err == nil {
-			err = l.kind.remove(ctx, o.Target())
+			err = l.kind.remove(ctx, o)
+		}
+		if _, isRefused := errors.AsType[*refusal](err); isRefused {
+			return l.waits(ctx, o, err, retryDeletion)
 		}
 		if err != nil && fault.KindOf(err) != fault.NotFound {
 			since := o.GetDeletionTimestamp().Time
@@ -232,6 +235,7 @@ func (l *loop) remove(ctx context.Context, o resource) (time.Duration, error) {
 				since = l.began
 			}
 			if left := time.Until(since.Add(l.patience)); left > 0 {
+				err = fmt.Errorf("the operator will retry the deletion for %v: %w", l.patience, err)
 				return l.waits(ctx, o, err, left)
 			}
 			text := fmt.Sprintf("%s stays in the Millrace cluster, because it could not be deleted for %v: %v",
@@ -251,7 +255,7 @@ func (l *loop) waits(ctx context.Context, o resource, cause error, left time.Dur
 	}
 	meta.SetStatusCondition(&o.Common().Conditions, metav1.Condition{
 		Type: v1alpha1.Ready, Status: metav1.ConditionFalse, Reason: reasonDeleting, ObservedGeneration: o.GetGeneration(),
-		Message: brief(fmt.Sprintf("the operator will retry the deletion for %v: %v", l.patience, cause)),
+		Message: brief(cause.Error()),
 	})
 	o.Common().ObservedGeneration = o.GetGeneration()
 	return min(left, retryDeletion), l.save(ctx, before, o)

@@ -38,9 +38,18 @@ func (k *pipelines) list(ctx context.Context) ([]resource, error) {
 }
 
 // remove also removes the topics. It fails while a source cannot be freed, so the operator tries
-// again.
-func (k *pipelines) remove(ctx context.Context, name string) error {
-	deleted, err := k.rest.DeletePipeline(ctx, name, true)
+// again. The cluster refuses it while a target needs waiting changes.
+func (k *pipelines) remove(ctx context.Context, o resource) error {
+	p, ok := o.(*v1alpha1.Pipeline)
+	if !ok {
+		return errors.New("not a pipeline")
+	}
+	deleted, err := k.rest.DeletePipeline(ctx, p.Target(), true, api.KeepSlots.If(p.Spec.OnDelete == v1alpha1.KeepSlots),
+		api.DiscardWaiting.If(p.Annotations[v1alpha1.DiscardWaiting] == "true"))
+	if fault.KindOf(err) == fault.Conflict {
+		return &refusal{reasonDeleting, fmt.Errorf("%w. For a resource, that is the annotation %s=true", err,
+			v1alpha1.DiscardWaiting)}
+	}
 	if err != nil {
 		return err
 	}

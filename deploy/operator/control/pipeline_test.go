@@ -98,3 +98,40 @@ func TestPipeline(t *testing.T) {
 		t.Errorf("%s slots remain", slots)
 	}
 }
+
+// A paused table of a history has a version that only Kafka still knows.
+func TestDeletionOfPipelineWaitsForChanges(t *testing.T) {
+	t.Parallel()
+	db := newDatabase(t)
+	psql(t, db, "CREATE TABLE orders (id int PRIMARY KEY)")
+	p := newPlace(t).start()
+	r := p.pipeline("waits", map[string]any{
+		"sources": []any{map[string]any{"url": db}},
+		"targets": []any{map[string]any{"url": db, "schema": "copy", "shape": "history"}},
+	})
+	r.Spec.OnDelete = v1alpha1.KeepSlots
+	p.create(r)
+	p.until(r, v1alpha1.Ready, metav1.ConditionTrue, "Streaming")
+	edit(p, r, func(r *v1alpha1.Pipeline) { r.Spec.Definition["paused"] = []any{"public.orders"} })
+	p.until(r, v1alpha1.Ready, metav1.ConditionFalse, "Degraded")
+	psql(t, db, "INSERT INTO orders VALUES (7)")
+	const slots = "SELECT count(*) FROM pg_replication_slots WHERE database = current_database()"
+	end := psql(t, db, "SELECT pg_current_wal_lsn()")
+	eventually(t, "the source has written the change", func() error {
+		if psql(t, db, slots+" AND confirmed_flush_lsn >= '"+end+"'") == "0" {
+			return fmt.Errorf("its slot is before %s", end)
+		}
+		return nil
+	})
+
+	if err := p.kube.Delete(t.Context(), r); err != nil {
+		t.Fatal(err)
+	}
+	mention(t, p.until(r, v1alpha1.Ready, metav1.ConditionFalse, reasonDeleting), v1alpha1.DiscardWaiting)
+	edit(p, r, func(r *v1alpha1.Pipeline) { r.Annotations = map[string]string{v1alpha1.DiscardWaiting: "true"} })
+	p.gone(r)
+	if kept := psql(t, db, slots); kept == "0" {
+		t.Error("the slot is gone")
+	}
+	psql(t, db, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = current_database()")
+}

@@ -25,7 +25,7 @@ type PipelineSpec struct {
 	Definition map[string]any `json:"definition"`
 	// State is running (the default) or paused.
 	State string `json:"state,omitempty"`
-	// OnDelete is delete (the default) or keep.
+	// OnDelete is delete (the default), keep or keep-slots.
 	OnDelete string `json:"onDelete,omitempty"`
 }
 

@@ -15,8 +15,8 @@ const Group = "millrace.github.io"
 const (
 	// Adopt is "true" to take over a connector or function that exists.
 	Adopt = Group + "/adopt"
-	// DiscardWaiting is "true" to let a pipeline's refused edit give up the changes that it cannot
-	// deliver first.
+	// DiscardWaiting is "true" to let a pipeline's refused edit or deletion give up the changes that
+	// it cannot deliver first.
 	DiscardWaiting = Group + "/discard-waiting"
 	// Restart is all or failed.
 	Restart = Group + "/restart"
@@ -41,6 +41,8 @@ const (
 const (
 	Delete = "delete"
 	Keep   = "keep"
+	// KeepSlots deletes a pipeline, but leaves the slots and publications of its sources.
+	KeepSlots = "keep-slots"
 )
 
 // GroupVersion of the resources.

@@ -54,9 +54,9 @@ spec:
                   default: running
                 onDelete:
                   type: string
-                  enum: [delete, keep]
+                  enum: [delete, keep, keep-slots]
                   default: delete
-                  description: What happens to the pipeline when the resource is deleted.
+                  description: What happens to the pipeline when the resource is deleted. keep-slots deletes all but its slots and publications.
             status:
               type: object
               properties:
