@@ -47,8 +47,17 @@ func maskedFile(mask, target string) string {
 		targets: [{name: %s, url: 'postgres://${env:UNSET_IN_TESTS}:hunter2@dw/copy'}]}`, mask, target)
 }
 
+// mirrorFile has no function, so an interrupted edit needs no running tasks to deliver changes.
+func mirrorFile(target string) string {
+	return strings.Replace(maskedFile("old", target), "function: f", "mapping: keep, own_connector: true", 1)
+}
+
 func newMemoryCluster(t *testing.T, state commandv1.TargetState) *memoryCluster {
-	c, p := &memoryCluster{t: t, writesLeft: -1, states: stored.States{}}, fixture.Healing(t, maskedFile("old", "dw"))
+	return newMemoryClusterOf(t, maskedFile("old", "dw"), state)
+}
+
+func newMemoryClusterOf(t *testing.T, file string, state commandv1.TargetState) *memoryCluster {
+	c, p := &memoryCluster{t: t, writesLeft: -1, states: stored.States{}}, fixture.Healing(t, file)
 	for i := range p.Members {
 		p.Members[i].State = state
 	}
@@ -201,9 +210,9 @@ func TestNewLeaderFinishesChanges(t *testing.T) {
 	t.Parallel()
 	changes := map[string]func(c *memoryCluster) error{
 		"mask":   func(c *memoryCluster) error { return c.apply(maskedFile("new", "dw")) },
-		"target": func(c *memoryCluster) error { return c.apply(maskedFile("old", "other")) },
+		"target": func(c *memoryCluster) error { return c.apply(mirrorFile("other")) },
 		"all connectors": func(c *memoryCluster) error {
-			return c.apply(strings.Replace(maskedFile("old", "dw"), "name: db", "name: other", 1))
+			return c.apply(strings.Replace(mirrorFile("dw"), "name: db", "name: other", 1))
 		},
 		"stranded": func(c *memoryCluster) error {
 			return NewService(c).Rollout.ReplacePart(t.Context(), c.pipeline(), "dw")
@@ -219,7 +228,11 @@ func TestNewLeaderFinishesChanges(t *testing.T) {
 		} {
 			t.Run(fmt.Sprint(name, was), func(t *testing.T) {
 				checkCrashes(t, change, func() *memoryCluster {
-					c := newMemoryCluster(t, was[0])
+					file := mirrorFile("dw")
+					if name == "mask" || name == "delete" || name == "stranded" {
+						file = maskedFile("old", "dw")
+					}
+					c := newMemoryClusterOf(t, file, was[0])
 					c.states["p.dw.id"] = was[1]
 					return c
 				})

@@ -339,7 +339,7 @@ var pipelineShards = []suite{
 		tests: selection{pipelinetest: `
 			TestRemovalFreesTheSource TestRestoredSourceKeepsTheBacklog
 			TestWebhookWaitsAtItsLimit TestReloadPassesAWaitingSource TestOnlyMillraceTrimsItsTopics
-			TestSourceWaitsForUnlimitedRetention`},
+			TestSourceWaitsForUnlimitedRetention TestRemovalsDeliverFirst TestRequestsDuringAnOutage`},
 	},
 	{
 		name: "edits", subject: "edits, reloads and replays beside targets of events",
