@@ -28,6 +28,7 @@ import (
 	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/kafka/ledger"
+	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -586,6 +587,7 @@ func (l *loop) add(ctx context.Context, r *result, b *batch) error {
 				return fatal
 			}
 			r.dropped++
+			r.msgs = append(r.msgs, tableevent.ReloadOmissions(&m, l.opts.Output, contract.ToleratedInReload)...)
 			if dead != nil {
 				if err := l.topics.FitLetter(ctx, dead, l.Settings.Compression); err != nil {
 					return err
@@ -636,7 +638,8 @@ func (l *loop) fit(ctx context.Context, r *result, made int, of *kafka.Fetched) 
 			return fatal
 		}
 		r.dropped++
-		if r.msgs = r.msgs[:made]; dead == nil {
+		r.msgs = append(r.msgs[:made], tableevent.ReloadOmissions(of, l.opts.Output, contract.ToleratedInReload)...)
+		if dead == nil {
 			return nil
 		}
 		if err := l.topics.FitLetter(ctx, dead, l.Settings.Compression); err != nil { // the record itself may be as large

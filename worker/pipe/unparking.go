@@ -299,12 +299,13 @@ func (p *Parking) settle(ctx context.Context, d *drain, m *kafka.Fetched, o *Out
 		err = p.stopDrain(ctx, d, o)
 	case d.maySkip && (q.Key != "" || q.Cause != ""), !o.Retriable && p.Settings.Dead.TolerateAll:
 		p.discard(q, o)
+		cause := contract.ToleratedInReload
 		if d.maySkip {
+			cause = contract.OmittedFromReload
 			p.Progress.Discarded(cmp.Or(q.FailedTable, q.Table), q.Row, 1)
 		}
-		if d.maySkip && tableevent.OriginOf(m.Headers) == tableevent.OriginReload { // the copies must keep the row
-			omission := tableevent.Omission{Table: tableOf(m), Cause: contract.OmittedFromReload}
-			return []kafka.Message{omission.Message(p.output)}, true, nil
+		if marks := tableevent.ReloadOmissions(m, p.output, cause); marks != nil {
+			return marks, true, nil
 		}
 		if q != p.shared { // its omission is in its original place
 			return nil, true, nil

@@ -39,6 +39,8 @@ type table struct {
 	ReloadedMS int64 `json:"reloaded_ms,omitempty"`
 	// SkippedRow follows the last row of a reload that a user has skipped.
 	SkippedRow int64 `json:"skipped_row,omitempty"`
+	// ToleratedRow is the same for errors.tolerance.
+	ToleratedRow int64 `json:"tolerated_row,omitempty"`
 	// Destination is the last config.StreamDestination. LoadDue means that its load has not begun.
 	Destination string `json:"destination,omitempty"`
 	LoadDue     bool   `json:"load_due,omitempty"`

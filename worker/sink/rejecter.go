@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/function/contracts"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -98,7 +99,7 @@ func (j *rejecter) reject(ctx context.Context, m *kafka.Fetched, nth int32, stag
 		return j.holder.holdGroup(ctx, m, failure)
 	case stage == deadletter.StageTransform && j.holder.mustSkip(m, rowOf(cause)):
 		j.holder.noteSkip(j.tables.tableOf(m).Name, cause)
-		return j.tables.noteSkippedRow(ctx, j.tables.tableOf(m), m)
+		return j.tables.noteSkippedRow(ctx, m, contract.OmittedFromReload)
 	case j.holder.suspendsAt(m):
 		// A step names the row, and the user of a pipeline does not know its topics.
 		if code, _ := connectors.CodeOf(cause); !contracts.WaitsForStep(code) && j.Pipeline == "" {
@@ -130,6 +131,9 @@ func (j *rejecter) fail(ctx context.Context, m kafka.Fetched, stage string, caus
 		return fatal
 	}
 	j.Progress.Dropped(1)
+	if err := j.tables.noteSkippedRow(ctx, &m, contract.ToleratedInReload); err != nil {
+		return err
+	}
 	if dead == nil {
 		return nil
 	}

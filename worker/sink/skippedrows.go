@@ -4,41 +4,58 @@ import (
 	"context"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
-// At the end of a reload, a copy removes the rows that it has not got. But a row that a user has
-// skipped at a failed step is still in the source. So a reload with such a row removes nothing. The
-// comparison that follows each skip finds the rows that are really gone.
+// At the end of a reload, a copy removes the rows that it has not got. But a row that a user or
+// errors.tolerance has skipped is still in the source. So a reload with such a row removes nothing.
+// The next comparison or reload finds the rows that are really gone.
 
-// noteOmittedRow reports whether a message says that a step has skipped a row of a reload. It notes
-// that in the row's table.
+// noteOmittedRow reports whether a message says that an earlier connector has skipped a row of a
+// reload. It notes that in the row's table.
 func (c *catalog) noteOmittedRow(m *kafka.Fetched) bool {
 	o, isOmission := tableevent.OmissionOf(m)
-	if !isOmission || o.Cause != contract.OmittedFromReload || !c.selects(o.Table) {
+	if !isOmission || !o.IsOfReload() || !c.selects(o.Table) {
 		return false
 	}
-	t := c.named(partitionOf(m), o.Table)
-	t.SkippedRow = max(t.SkippedRow, m.Offset+1)
+	return c.noteMissingRow(c.named(partitionOf(m), o.Table), o.Cause, m.Offset)
+}
+
+// noteSkippedRow is noteOmittedRow for a message that the sink itself skips.
+func (c *catalog) noteSkippedRow(ctx context.Context, m *kafka.Fetched, cause string) error {
+	if !isStream(m) || tableevent.OriginOf(m.Headers) != tableevent.OriginReload {
+		return nil
+	}
+	if t := c.tableOf(m); t == nil || !c.noteMissingRow(t, cause, m.Offset) {
+		return nil
+	}
+	return c.save(ctx)
+}
+
+// noteMissingRow reports whether the table has changed. One note serves all rows of a reload.
+func (c *catalog) noteMissingRow(t *table, cause string, offset int64) bool {
+	last := &t.SkippedRow
+	if cause == contract.ToleratedInReload {
+		last = &t.ToleratedRow
+	}
+	if *last > t.Begun || *last > offset {
+		return false
+	}
+	*last = offset + 1
 	c.touch(t)
 	return true
 }
 
-// noteSkippedRow is noteOmittedRow for a message that a step of the sink itself skips.
-func (c *catalog) noteSkippedRow(ctx context.Context, t *table, m *kafka.Fetched) error {
-	if tableevent.OriginOf(m.Headers) != tableevent.OriginReload {
-		return nil
-	}
-	t.SkippedRow = max(t.SkippedRow, m.Offset+1)
-	c.touch(t)
-	return c.save(ctx)
-}
-
-// abandonIfIncomplete turns the end of a reload with a skipped row into a mere description.
-func (t *table) abandonIfIncomplete(e *connectors.TableEvent, offset int64) {
-	lacksRow := t.SkippedRow > t.Reloaded && t.SkippedRow <= offset
+// abandonIfIncomplete turns the end of a reload with a skipped row into a mere description. A table
+// without a key can only be replaced as a whole, so a tolerated row would stop all its reloads.
+func (t *table) abandonIfIncomplete(e *connectors.TableEvent, sample *record.Record, offset int64) {
+	isInReload := func(row int64) bool { return row > t.Reloaded && row <= offset }
+	change, _ := sample.Value.(*record.ChangeEvent)
+	isKeyless := change != nil && !change.Table.HasKey()
+	lacksRow := isInReload(t.SkippedRow) || isInReload(t.ToleratedRow) && !isKeyless
 	if e.Kind == connectors.TableReloadEnded && lacksRow {
 		e.Kind, e.Reload, e.Cause = connectors.TableDescribed, "", ""
 	}

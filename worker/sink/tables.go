@@ -136,7 +136,7 @@ func (l *loop) followTable(ctx context.Context, t *table, m *kafka.Fetched, e *t
 	case !follows:
 		return l.findings.set(ctx, tp, event, event.Unapplied("this sink does not apply table events"))
 	}
-	t.abandonIfIncomplete(event, m.Offset)
+	t.abandonIfIncomplete(event, &e.sample, m.Offset)
 	_, stages := l.task.(connectors.Stager)
 	l.open.staged = stages && l.within
 	event.Stream, event.Within, e.sample.Partition = isStream(m), l.open.staged, l.holder.partitionFor(m)

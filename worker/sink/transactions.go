@@ -94,7 +94,7 @@ func (f *transactionFlow) classify(m *kafka.Fetched) whole.Message {
 		out.Kind = whole.Commit
 	case tableevent.IsCommit(m):
 		out.Kind = whole.OvertakingCommit
-	case isOmission && omission.Cause == contract.OmittedFromReload:
+	case isOmission && omission.IsOfReload():
 	case isOmission && omission.Table == "":
 		out.Kind = whole.LostLog
 	case isOmission && omission.Cause == contract.OmittedForLoad:

@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // refuse applies errors.tolerance to a record that cannot be transformed or converted. Another converter, which accepts
@@ -29,7 +30,13 @@ func (l *loop) refuse(ctx context.Context, b *bundle, r *record.Record, stage st
 	if okValue {
 		at.Value = value
 	}
-	return l.bury(ctx, b, at, stage, errors.Join(cause, keyErr, valueErr))
+	if err := l.bury(ctx, b, at, stage, errors.Join(cause, keyErr, valueErr)); err != nil {
+		return err
+	}
+	if s := l.stream; s.takes() && s.origin.reload { // bury cannot tell, because the message has no label yet
+		b.add(tableevent.Omission{Table: s.table, Cause: contract.ToleratedInReload}.Message(s.topic))
+	}
+	return nil
 }
 
 // bury applies errors.tolerance to a message, and adds its dead letter if there is a queue.
@@ -41,6 +48,9 @@ func (l *loop) bury(ctx context.Context, b *bundle, at kafka.Fetched, stage stri
 		return err
 	}
 	l.Progress.Dropped(1)
+	for _, mark := range tableevent.ReloadOmissions(&at, l.Settings.Stream, contract.ToleratedInReload) {
+		b.add(mark)
+	}
 	if m == nil {
 		return nil
 	}

@@ -155,19 +155,36 @@ func TestTableMovesIn(t *testing.T) {
 func TestReloadKeepsASkippedRow(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	const step = `steps: [{mapping: 'origin != "reload" || 10 / (row.id - 2) != 7'}]`
-	for name, keys := range map[string][2]string{"in the source": {step + ",", ""}, "in the sink": {"", ", " + step}} {
+	const (
+		fails    = `{mapping: 'origin != "reload" || 10 / (row.id - 2) != 7'}`
+		tolerant = ", config: {errors.tolerance: all}"
+		join     = "{join: {table: t, with: {u: {table: u, on: id=id, columns: [name]}}}}"
+	)
+	ownConnector := strings.TrimSuffix(fails, "}") + ", own_connector: true" + tolerant + "}"
+	for name, c := range map[string]struct{ source, steps, target string }{
+		"in the source":           {steps: fails},
+		"in the sink":             {target: ", steps: [" + fails + "]"},
+		"before a join":           {steps: fails + ", " + join},
+		"tolerated in the source": {source: tolerant, steps: fails + ", " + join},
+		"tolerated in a step":     {steps: ownConnector},
+		"tolerated in the sink":   {target: ", steps: [" + fails + "]" + tolerant},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			source := postgresDatabase(t, "REPLICATION")
 			r := tableRun{startNode(t), source, newTarget(t, "postgres", source)}
-			r.write("CREATE TABLE t (id int PRIMARY KEY, v int)", "INSERT INTO t VALUES (1, 0), (2, 0), (3, 0)")
-			r.apply(fmt.Sprintf(`{pipeline: copy, verify: {every: "off"}, sources: [{url: "%s"}], %s
-				targets: [{url: "%s"%s}]}`, source.url(), keys[0], r.tg.url, keys[1]))
+			r.write("CREATE TABLE t (id int PRIMARY KEY, v int)", "INSERT INTO t VALUES (1, 0), (2, 0), (3, 0)",
+				"CREATE TABLE u (id int PRIMARY KEY, name text)")
+			r.apply(fmt.Sprintf(`{pipeline: copy, verify: {every: "off"}, sources: [{url: "%s"%s}], steps: [%s],
+				targets: [{url: "%s"%s}]}`, source.url(), c.source, c.steps, r.tg.url, c.target))
 			r.wait("copy")
 			r.command("table", "reload", "copy", "t")
-			r.awaitStatus("copy", "id=2")
-			r.command("suspended", "skip", "copy", "t")
+			if strings.HasPrefix(name, "tolerated") {
+				r.awaitStatus("copy", "public.t was loaded again")
+			} else {
+				r.awaitStatus("copy", "id=2")
+				r.command("suspended", "skip", "copy", "t")
+			}
 			r.write("INSERT INTO t VALUES (4, 0)") // it follows the end of the reload
 			awaitRows(t, r.tg.sql, "SELECT count(*) AS n FROM t WHERE id = 4", "1")
 			found, err := r.tg.sql.query("SELECT id FROM t")

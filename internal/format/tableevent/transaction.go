@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // These messages occur only in a pipeline with a target of whole transactions. Other targets ignore them.
@@ -30,6 +31,22 @@ func (o Omission) Message(stream string) kafka.Message {
 		kafka.Header{Key: omittedHeader, Value: []byte(o.Table)},
 		kafka.Header{Key: TransactionHeader, Value: []byte(o.Transaction)}, Label{}.Header(),
 	)}
+}
+
+// IsOfReload reports whether the omission stands for a row of a reload. The source still has that
+// row, so the reload must not delete it.
+func (o Omission) IsOfReload() bool {
+	return o.Cause == contract.OmittedFromReload || o.Cause == contract.ToleratedInReload
+}
+
+// ReloadOmissions returns the mark that takes the place of a skipped message in a stream, if the
+// message has rows of a reload.
+func ReloadOmissions(m *kafka.Fetched, stream, cause string) []kafka.Message {
+	label, _ := StreamOf(m)
+	if label.Table == "" || OriginOf(m.Headers) != OriginReload {
+		return nil
+	}
+	return []kafka.Message{Omission{Table: label.Table, Cause: cause}.Message(stream)}
 }
 
 // Blank returns the headers of a message that only fills an offset. All readers ignore it.

@@ -14,6 +14,9 @@ type Omission struct {
 // OmittedForLoad is the Cause for changes that a later read of the table replaces.
 const OmittedForLoad = "is only in the table's load"
 
-// OmittedFromReload is the Cause for a row of a reload that a user has skipped. It has no
+// These are the Causes for a row of a reload that a user, or errors.tolerance, has skipped. It has no
 // transaction.
-const OmittedFromReload = "was skipped in a reload"
+const (
+	OmittedFromReload = "was skipped in a reload"
+	ToleratedInReload = "has failed in a reload"
+)

@@ -209,6 +209,9 @@ func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err e
 		if err = g.adoptOrigin(ctx, m); err == nil {
 			rejected, err = g.applyMessage(ctx, &own, inputs)
 		}
+		if rejected != nil && err == nil {
+			err = reloader{g}.noteRejected(ctx, m, inputs)
+		}
 		stream = stream && !slices.Contains(inputs, g.replaced)
 	case !stream:
 		err = fmt.Errorf("topic %s matches no table of the config: correct the table's name, or the topics", m.Topic)
@@ -220,6 +223,7 @@ func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err e
 }
 
 func (g *engine) processEvent(ctx context.Context, m *kafka.Fetched, inputs []*input) error {
+	reloader{g}.noteOmission(m)
 	if g.ledger.Passed != m.Offset+1 {
 		if err := g.followEvent(ctx, m, inputs); err != nil {
 			return err

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // audience says who gets the marked results. The zero value means all sinks.
@@ -91,6 +92,38 @@ func (r reloader) sweep(ctx context.Context, in *input, e *tableevent.Event, par
 	}
 	_, err := in.sweep(ctx, partition, began)
 	return err
+}
+
+// noteOmission follows a message that says that an earlier connector has skipped a row of a reload.
+func (r reloader) noteOmission(m *kafka.Fetched) {
+	o, isOmission := tableevent.OmissionOf(m)
+	for _, in := range r.inputs {
+		if isOmission && o.IsOfReload() && in.shape.Label.Table == o.Table {
+			in.cancelSweep(m.Partition)
+		}
+	}
+}
+
+// noteRejected is noteOmission for a message that the operator itself rejects.
+func (r reloader) noteRejected(ctx context.Context, m *kafka.Fetched, inputs []*input) error {
+	for _, mark := range tableevent.ReloadOmissions(m, "", contract.ToleratedInReload) {
+		for _, in := range inputs {
+			in.cancelSweep(m.Partition)
+		}
+		if err := r.tx.Emit(ctx, mark); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// cancelSweep keeps a running reload from removing rows, because the source has one that the reload
+// lacks. No stored row is older than the offset 0.
+func (in *input) cancelSweep(partition int32) {
+	if in.shape.Reloads[partition] > 0 {
+		in.shape.Reloads[partition] = 0
+		in.saveShape()
+	}
 }
 
 // noteDepletion runs before a sweep. The sinks count the lost rows of a join's root themselves.
