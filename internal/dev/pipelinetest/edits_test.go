@@ -153,12 +153,14 @@ func TestMovedSourceKeepsEvents(t *testing.T) {
 			s.promote()
 			r.edit(net.JoinHostPort(s.host, s.port), s.replicaAddr)
 			r.command("resume", "copy")
-			r.requireEqual("copy", s.database, r.tg)
 			if kind == "mariadb" {
+				r.requireEqual("copy", s.database, r.tg)
 				r.requireEachEventOnce()
 				return
 			}
-			r.awaitStatus("copy", "hook: The target lacks the changes in the lost part")
+			r.awaitStatus("copy", "hook: The target has missed changes", "lost a part of its log")
+			r.acceptMissed()
+			r.requireEqual("copy", s.database, r.tg)
 			requireResult(t, s.database, "SELECT slot_name FROM pg_replication_slots WHERE database = current_database()")
 		})
 	}
