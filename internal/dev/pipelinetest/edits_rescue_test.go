@@ -29,7 +29,8 @@ func TestReloadRescuesBesideEvents(t *testing.T) {
 		}
 	}
 	r.command("reload", "copy")
-	r.awaitStatus("copy", "Records were lost on their way", "millrace pipeline missed send copy public.orders --target hook")
+	r.awaitStatus("copy", "Records were lost on their way",
+		"millrace pipeline missed send copy public.orders --target hook")
 	output(t, r.pipeline("missed", "accept", "copy"))
 	r.wait("copy")
 	r.write("DELETE FROM orders WHERE id = 1")
