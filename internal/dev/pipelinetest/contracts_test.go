@@ -238,7 +238,7 @@ func TestEditsFollowSwaps(t *testing.T) {
 		"CREATE TABLE b (id int PRIMARY KEY, city text)", "INSERT INTO b VALUES (1, 'Bonn')")
 	apply := func(table, column string) {
 		r.apply(r.file(fmt.Sprintf(`protect: [%s.%s], steps: [{mapping: 'row.change("%[2]s", "***")', tables: [%[1]s]}]`,
-			table, column), "", ""))
+			table, column), "", "origins: [log, reload]")) // the target gets the rows of a swap, and need not ask
 		r.wait("p")
 	}
 	apply("a", "pin")

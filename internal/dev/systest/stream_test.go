@@ -72,7 +72,7 @@ func TestStreamTopicSuspendsOneTable(t *testing.T) {
 	testkit.Eventually(t, time.Minute, "the sync signal", func() error {
 		return cluster.Signal(ctx, prefix, api.Signal{Type: "sync", Data: []byte(`{"token":42}`)})
 	})
-	statusSays(t, cluster, "copy", prefix+":42", true)
+	statusSays(t, cluster, "copy", prefix+":{Passed:42", true)
 	tableStatesAre(t, cluster, "copy", suspended)
 	if ids, err := to.texts("SELECT id FROM t"); err != nil || len(ids) != 7 {
 		t.Errorf("after the sync, the healthy table has the rows %v, %v", ids, err)
