@@ -69,7 +69,7 @@ func (s *selection) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outco
 		case isSample(m):
 			o.Action = pipe.Keep
 		case !s.wantsOrigin(m):
-		case tableevent.Has(m.Headers, tableevent.StaleHeader):
+		case tableevent.IsNoEvent(m.Headers, s.origins):
 		case tableevent.Has(m.Headers, tableevent.OwnMessageHeader):
 			*o = s.selectOwn(ctx, m)
 			o.MessageKey = m.Key
@@ -112,9 +112,6 @@ func (s *selection) addRow(ctx context.Context, m *kafka.Fetched, o *pipe.Outcom
 		} else if !selected {
 			continue
 		}
-		if err := s.refuseUnsure(m, c); err != nil {
-			return err
-		}
 		made := kafka.Message{Value: c.WithUnknownOld(m.Value, unknown), Headers: m.Headers, TimestampMS: m.TimestampMS}
 		if len(decoded.Changes) > 1 {
 			half := c.Unchanged()
@@ -134,19 +131,6 @@ func (s *selection) addRow(ctx context.Context, m *kafka.Fetched, o *pipe.Outcom
 		o.Action, o.Records = pipe.Replace, append(o.Records, made)
 	}
 	return nil
-}
-
-// refuseUnsure returns an error for a filter's delete that may be no event. A target that takes
-// reloads keeps rows, and a needless delete does it no harm.
-func (s *selection) refuseUnsure(m *kafka.Fetched, c *change.Change) error {
-	column, isUnsure := tableevent.Value(m.Headers, tableevent.UnsureHeader)
-	if !isUnsure || slices.Contains(s.origins, tableevent.OriginReload) {
-		return nil
-	}
-	return fmt.Errorf("a filter has dropped an update, and whether the row has passed it before depends on the old "+
-		"value of column %s, which is unknown. Let the source log old rows; in PostgreSQL, run ALTER TABLE %q.%q "+
-		"REPLICA IDENTITY FULL. Changes that are already logged stay as they are, so skip them. %s",
-		column, c.Table.Database, c.Table.Name, mapping.FilterWithoutOldRows)
 }
 
 // messageKey returns the key of a change's message, or nil.

@@ -27,10 +27,6 @@ func ExplainUnknownOld(schema, table, column string) string {
 		"logged stay as they are: skip them, or decide about them with has(before.%s)", schema, table, column)
 }
 
-// FilterWithoutOldRows names the forms in which a target of events needs no old rows for a filter.
-const FilterWithoutOldRows = "To send no delete for such a row, give the target the condition op != 'delete'. If " +
-	"the receiver keeps rows and ignores needless deletes, add reload to its origins"
-
 // gaps hides the unknown values of one evaluation, and notes whether the expression has needed one.
 type gaps struct {
 	// whole are the variables that the expression uses as a whole.

@@ -137,7 +137,7 @@ func (r *secretRun) stepsFile() string {
 	if r.protects {
 		fields += ", protect: [people.email]"
 	}
-	return r.file(fields, "", "origins: [log, reload]") // such a target needs no old rows for the filter
+	return r.file(fields, "", "")
 }
 
 // applySteps lets the plan refuse an edit, because a migration may have removed a step's column.

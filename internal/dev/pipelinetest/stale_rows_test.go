@@ -43,11 +43,14 @@ func TestFunctionLeavesNoStaleRows(t *testing.T) {
 // Only the old row tells whether an update makes a row leave a filter, or the row was hidden before.
 func TestFilterInventsNoDelete(t *testing.T) {
 	r := newMaskRun(t, "postgres")
-	r.write("CREATE TABLE orders (id int PRIMARY KEY, status text, note text)",
-		"INSERT INTO orders VALUES (1, 'paid', ''), (2, 'new', ''), (3, 'paid', ''), (4, 'paid', ''), (9, 'paid', '')")
+	r.write("CREATE TABLE orders (id int PRIMARY KEY, status text)",
+		"INSERT INTO orders VALUES (1, 'paid'), (2, 'new'), (3, 'paid'), (4, 'paid'), (9, 'paid')")
 	const steps = `steps: [{mapping: "row.id < 9"}, {mapping: "row.status == 'paid'", tables: [orders]}]`
 	const statement = `ALTER TABLE "public"."orders" REPLICA IDENTITY FULL`
-	requireRefusal(t, r, r.file(steps, "", "tables: [orders]"), statement)
+	if out, err := r.applyAnswer(r.file(steps, "", "tables: [orders]")); err != nil ||
+		!strings.Contains(out, "stops passing the filter of step 2") || !strings.Contains(out, statement) {
+		t.Fatalf("apply does not print the statement for the filter: %v\n%s", err, out)
+	}
 	requireDeletes := func(want int) {
 		t.Helper()
 		r.wait("p")
@@ -55,32 +58,19 @@ func TestFilterInventsNoDelete(t *testing.T) {
 			t.Fatalf("the target must have %d deletes, but has:\n%s", want, got)
 		}
 	}
-	r.apply(r.file(steps, "", `tables: [orders], when: "op != 'delete'"`))
 	r.wait("p")
 	r.write("UPDATE orders SET status = 'new' WHERE id <= 2")
 	requireDeletes(0)
 	r.copied.expect(t, "SELECT string_agg(id::text, ' ' ORDER BY id) FROM orders", "3 4")
 
-	r.write(statement)
-	r.apply(r.file(steps, "", "tables: [orders]"))
-	r.write("UPDATE orders SET status = 'new' WHERE id <> 4")
+	r.write(statement, "UPDATE orders SET status = 'new' WHERE id <> 4")
 	requireDeletes(1)
 
-	// The filter on the key decides about row 9 without old values.
-	r.write("ALTER TABLE orders REPLICA IDENTITY DEFAULT", "UPDATE orders SET note = 'a' WHERE id = 9")
-	requireDeletes(1)
-	r.write("UPDATE orders SET status = 'new' WHERE id = 4")
-	r.awaitStatus("p", "p: degraded", "old value of column status", statement)
-	r.apply(r.file(steps, "", "tables: [orders], origins: [log, reload]"))
+	// A receiver that keeps rows must lose row 4. The filter on the key has never passed row 9.
+	r.apply(r.file(steps, "", "tables: [orders], origins: [log, load]"))
+	r.wait("p")
+	r.write("ALTER TABLE orders REPLICA IDENTITY DEFAULT", "UPDATE orders SET status = 'void' WHERE id >= 4")
 	requireDeletes(2)
-}
-
-// requireRefusal applies a file, which must fail with a text.
-func requireRefusal(t *testing.T, r *maskRun, file, want string) {
-	t.Helper()
-	if out, err := r.applyAnswer(file); err == nil || !strings.Contains(out, want) {
-		t.Fatalf("apply does not refuse the file with %s: %v\n%s", want, err, out)
-	}
 }
 
 func TestUnknownOldValueIsNoChange(t *testing.T) {
@@ -91,7 +81,9 @@ func TestUnknownOldValueIsNoChange(t *testing.T) {
 		return r.file("", "", `tables: [orders], when: "`+guard+`'status' in changed && row.status == 'paid'"`)
 	}
 	const statement = `ALTER TABLE "public"."orders" REPLICA IDENTITY FULL`
-	requireRefusal(t, r, fileWith(""), statement)
+	if out, err := r.applyAnswer(fileWith("")); err == nil || !strings.Contains(out, statement) {
+		t.Fatalf("apply does not refuse the condition with the statement: %v\n%s", err, out)
+	}
 	requireEvents := func(want int) {
 		t.Helper()
 		r.wait("p")

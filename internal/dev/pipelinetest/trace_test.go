@@ -278,7 +278,6 @@ func TestTraceThroughSteps(t *testing.T) {
 		execute(t, source.db, "CREATE TABLE orders (id int PRIMARY KEY, status text)")
 		execute(t, source.db, "CREATE TABLE people (name varchar(20) PRIMARY KEY, age text)")
 	}
-	execute(t, eu.db, "ALTER TABLE people REPLICA IDENTITY FULL") // for the filter
 	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{name: eu, url: %q}, {name: us, url: %q}],
 		steps: [{tables: [people], mapping: "int(row.age) > 17", on_error: suspend-row}],
 		targets: [{name: hook, %s, steps: [{function: pay, tables: [orders], on_error: suspend-row}]}]}`,

@@ -39,6 +39,19 @@ const (
 	OriginReload = "reload"
 )
 
+// KeepsRows reports whether a target of events with these origins gets the rows of tables, and not
+// only their changes.
+func KeepsRows(origins []string) bool {
+	return slices.Contains(origins, OriginLoad) || slices.Contains(origins, OriginReload)
+}
+
+// IsNoEvent reports whether a step's delete must not reach a target of events with these origins. A
+// receiver that keeps rows needs an unsure delete, or the row would stay there. Any other would take
+// it for an event.
+func IsNoEvent(headers []kafka.Header, origins []string) bool {
+	return Has(headers, StaleHeader) || Has(headers, UnsureHeader) && !KeepsRows(origins)
+}
+
 // OriginOf returns the origin of the row in a message with these headers.
 func OriginOf(headers []kafka.Header) string {
 	switch derived, isDerived := Value(headers, OriginHeader); {

@@ -228,15 +228,13 @@ func (c oldValueCheck) checkCondition(p *planRun, t definition.Target) {
 // checkFilters checks the filters before a target of events. It gets a delete when a row stops
 // passing one, and only the old row tells whether it has passed before.
 func (c oldValueCheck) checkFilters(ctx context.Context, p *planRun, t definition.Target) {
-	origins := t.WantedOrigins()
-	isMirror := slices.Contains(origins, tableevent.OriginReload) // it takes a needless delete
 	when, err := mapping.CompileWhen(t.When)
-	if err != nil || !t.Endpoint.Target.Events || isMirror || !slices.Contains(origins, tableevent.OriginLog) {
+	if err != nil || !t.Endpoint.Target.Events || tableevent.KeepsRows(t.WantedOrigins()) {
 		return
 	}
 	route := p.Next.Route("", t.Name)
 	for at, step := range route {
-		r, isFilter := filterReader(step, isRunning(p, t) && hasMapping(p, step))
+		r, isFilter := filterReader(step)
 		if !isFilter {
 			continue
 		}
@@ -253,7 +251,7 @@ func (c oldValueCheck) checkFilters(ctx context.Context, p *planRun, t definitio
 
 // filterReader describes a step that drops rows for their values. isFilter is false for any other
 // step, and for one that selects changes.
-func filterReader(step definition.Step, isRunning bool) (r oldValueReader, isFilter bool) {
+func filterReader(step definition.Step) (r oldValueReader, isFilter bool) {
 	m, err := mapping.Compile(step.Mapping, definition.SampleCostMax)
 	if err != nil || !m.OnRows() || !m.IsFilter() && !m.Usage().Drops {
 		return r, false
@@ -262,16 +260,13 @@ func filterReader(step definition.Step, isRunning bool) (r oldValueReader, isFil
 		return r, false
 	}
 	r = oldValueReader{
-		ops: []string{change.Update}, severity: api.SeverityError,
+		ops: []string{change.Update}, severity: api.SeverityWarning,
 		subject: "The target needs old values to learn that a row stops passing the filter of " + step.Label,
-		effect:  " An update that the filter drops would wait. " + mapping.FilterWithoutOldRows + ".",
+		effect:  " It gets the changes that pass, and no delete for such a row, unless its origins include load.",
 	}
 	r.needs = func(gap exprcolumns.Gap) string {
 		gap.Op = change.Delete // the filter gets the old row as its row, as in a delete
 		return exprcolumns.NeededOld(step.Mapping, gap)
-	}
-	if isRunning {
-		r.severity = api.SeverityWarning
 	}
 	return r, true
 }

@@ -29,8 +29,7 @@ func (pl *replayPlanner) count(ctx context.Context, log rewind.Log, from, to int
 	ctx, cancel := context.WithTimeout(ctx, replayCountTime)
 	defer cancel()
 	err := log.Read(ctx, from, to, func(m *kafka.Fetched) bool {
-		isChange := !tableevent.Is(m) && m.Value != nil && !tableevent.Has(m.Headers, tableevent.StaleHeader)
-		if isChange && pl.gets(m) {
+		if !tableevent.Is(m) && m.Value != nil && pl.gets(m) {
 			pl.changes += pl.counter.count(ctx, m)
 		}
 		return true

@@ -111,7 +111,8 @@ func messageFilter(t definition.Target) func(*kafka.Fetched) bool {
 	return func(m *kafka.Fetched) bool {
 		label, _ := tableevent.StreamOf(m)
 		hasOrigin := t.Loads() || slices.Contains(t.WantedOrigins(), tableevent.OriginOf(m.Headers))
-		return hasOrigin && (len(t.Tables) == 0 || selected(label.Table))
+		isEvent := !tableevent.IsNoEvent(m.Headers, t.WantedOrigins())
+		return hasOrigin && isEvent && (len(t.Tables) == 0 || selected(label.Table))
 	}
 }
 
