@@ -95,7 +95,7 @@ func TestReloadInventsNoSums(t *testing.T) {
 	r.wait("copy")
 	r.loseLog("DELETE FROM orders WHERE part = 1")
 	r.awaitStatus("copy", "copy: degraded", "table public.totals", "The target has got no changes for that")
-	r.acceptMissed()
+	r.acceptMissed("copy")
 	r.wait("copy")
 	if got := events.all(); len(got) > 0 {
 		t.Errorf("the reload has sent %q", got)

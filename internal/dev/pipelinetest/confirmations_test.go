@@ -111,7 +111,7 @@ func TestOlderDumpAsks(t *testing.T) {
 	requireTexts(t, "unanswered", r.tg.sql.texts(t, content), "200 200")
 	r.answer("keep", "notes")
 	r.answer("confirm", "orders", "totals")
-	r.acceptMissed()
+	r.acceptMissed("copy")
 	check(t, r.checkMetrics(`missed_events_total{pipeline="copy",target="events"} 1`))
 	requireTexts(t, "answered", r.tg.sql.texts(t, content), "50 50")
 	r.awaitStatus("copy", "before its comparison")

@@ -159,7 +159,7 @@ func TestMovedSourceKeepsEvents(t *testing.T) {
 				return
 			}
 			r.awaitStatus("copy", "hook: The target has missed changes", "lost a part of its log")
-			r.acceptMissed()
+			r.acceptMissed("copy")
 			r.requireEqual("copy", s.database, r.tg)
 			requireResult(t, s.database, "SELECT slot_name FROM pg_replication_slots WHERE database = current_database()")
 		})

@@ -183,7 +183,7 @@ func (r emptySourceRun) loseAllTables() {
 	r.requireCounts(n, n, n, n, n)
 	r.answer("keep", "kept")
 	r.answer("confirm", "plain", "orders", "users")
-	r.acceptMissed()
+	r.acceptMissed("copy")
 	r.requireCounts(0, n, 0, 0, 0)
 	r.insertEverywhere(n)
 	r.wait("copy")
@@ -197,7 +197,7 @@ func (r emptySourceRun) loseJoinedTable() {
 	r.awaitQuestions("orders", "users")
 	r.requireCounts(n, n, n, n, n)
 	r.answer("confirm")
-	r.acceptMissed()
+	r.acceptMissed("copy")
 	r.requireCounts(n, n, n, 0, 0)
 }
 
@@ -213,7 +213,7 @@ func (r emptySourceRun) refuseKeepBehindJoin() {
 	}
 	r.requireCounts(n, n, n, n, n)
 	r.answer("confirm")
-	r.acceptMissed()
+	r.acceptMissed("copy")
 	r.requireCounts(n, n, 0, 0, 0)
 }
 

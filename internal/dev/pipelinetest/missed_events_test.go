@@ -26,12 +26,12 @@ func takeChanges(t *testing.T, endpoint *inbox, taken *int) (changes []string) {
 
 // acceptMissed answers the targets of events until the pipeline has caught up. One loss can ask for
 // its tables at different times.
-func (r tableRun) acceptMissed() {
-	r.t.Helper()
-	r.awaitStatus("copy", "millrace pipeline missed")
-	r.await("the pipeline to catch up", func() bool {
-		_ = r.pipeline("missed", "accept", "copy").Run() // it fails while no target asks
-		return r.pipeline("wait", "copy", "--timeout", "20s").Run() == nil
+func (n node) acceptMissed(pipeline string) {
+	n.t.Helper()
+	n.awaitStatus(pipeline, "millrace pipeline missed")
+	tableRun{node: n}.await("the pipeline to catch up", func() bool {
+		_ = n.pipeline("missed", "accept", pipeline).Run() // it fails while no target asks
+		return n.pipeline("wait", pipeline, "--timeout", "20s").Run() == nil
 	})
 }
 

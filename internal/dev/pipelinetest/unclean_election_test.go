@@ -122,7 +122,7 @@ func (r topicRun) requireRecovery(c *lossCase) {
 	if c.events {
 		r.awaitStatus(c.name, "[records-lost]", "unclean leader election", "millrace pipeline reload feed")
 		output(r.t, r.pipeline("reload", c.name))
-		r.wait(c.name)
+		r.acceptMissed(c.name) // a load has no deletes
 		records := output(r.t, r.node.command("topic", "tail", "feed", "--from-beginning", "--follow=false"))
 		if !strings.Contains(string(records), "424242") {
 			r.t.Error("the reload has not sent the lost row")

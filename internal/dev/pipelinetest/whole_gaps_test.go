@@ -69,7 +69,7 @@ func TestTransactionsWithCascadeIntoLoad(t *testing.T) {
 	r.write("DELETE FROM orders WHERE id = 1", bareOrder(1))
 	r.expect("1:1")
 	r.edit("second: 10", "second: 1000000")
-	r.wait(r.name)
+	r.acceptMissed(r.name)
 	r.write("DELETE FROM orders WHERE id = 2")
 	r.expect("2:2")
 	r.awaitStatus(r.name, "may lack changes of table")
@@ -85,7 +85,7 @@ func TestTransactionsWithCascadeIntoNewTable(t *testing.T) {
 	r.write(cascadedLines, orderWithRowIn("order_lines", 1), orderWithRowIn("order_lines", 2),
 		"DELETE FROM orders WHERE id = 1", "UPDATE orders SET total = 5")
 	r.start()
-	r.wait(r.name)
+	r.acceptMissed(r.name)
 	r.expect("1:2", "2:2", "2:1")
 	r.awaitStatus(r.name, "may lack changes of table")
 	r.write("DELETE FROM orders")

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
-// The source omits the changes of the keyless order_lines until the slow load of archive has ended.
+// The keyless order_lines awaits its load until the slow load of archive has ended. PostgreSQL's source
+// sends its changes meanwhile. MariaDB's omits them, so the target must ask.
 func TestTransactionsDuringLoad(t *testing.T) {
 	eachRecipeEngine(t, func(t *testing.T, base *recipeRun) {
 		calls, url := httpInbox(t)
@@ -36,9 +37,15 @@ func TestTransactionsDuringLoad(t *testing.T) {
 			}
 			return nil
 		})
-		r.awaitStatus(r.name, "may lack changes of table", "order_lines. The table")
-		r.edit("second: 10", "second: 1000000")
-		r.wait(r.name)
+		if r.source.isPostgres() {
+			r.edit("second: 10", "second: 1000000")
+			r.wait(r.name)
+			tableRun{node: r.node}.await("a call for each transaction", func() bool { return len(calls.all()) >= 2*id })
+		} else {
+			r.awaitStatus(r.name, "may lack changes of table", "order_lines. The table")
+			r.edit("second: 10", "second: 1000000")
+			r.acceptMissed(r.name)
+		}
 		for _, call := range calls.all() {
 			if !strings.HasPrefix(call, "-") && !strings.HasSuffix(call, ":3") {
 				t.Errorf("the function has got a part of a transaction: %s", call)
