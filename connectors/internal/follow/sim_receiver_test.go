@@ -78,6 +78,8 @@ func (r *receiver) noteCommit(transaction, key int64, before, after simRow, lack
 		c.event = deletion
 	case kind == dropStep && is[0] == 0: // only a plain filter tells that a row has left
 		r.mayStay[key] = true
+	case isBlind && after[0] != 0 && is[0] == 0 && !r.feed.takesLoads: // the delete might be no event
+		r.mayStay[key] = true
 	case is[0] == 0 && (was[0] != 0 || isBlind):
 		c.event, c.isOptional = deletion, was[0] == 0
 	case is[0] == 0:

@@ -133,7 +133,7 @@ func (k *savedKeeper) noteUnmasked(sup *supervisor.Supervisor, now time.Time) {
 	}
 	isExposed := func(e live.SavedEntry) bool {
 		hasEnded := slices.Contains(h.Unmasked[e.Target], e.Table) && !slices.Contains(next[e.Target], e.Table)
-		masks := h.Escaped[e.Target] // release 0.6 has not stored them
+		masks := h.Escaped[e.Target] // unknown masks may hide any column
 		hides := func(m stored.MaskStep) bool { return m.Hides(e.SavedTable) }
 		return hasEnded && (len(masks) == 0 || slices.ContainsFunc(masks, hides))
 	}
