@@ -79,6 +79,7 @@ var mayNameConnectors = []string{
 	"internal/telemetry/health/health.go", "Stop the connector, and either", "To continue with the records that exist",
 	// This is a stored value, which users read in other words.
 	"so the connector skipped the event",
+	"connectors/internal/cdc/unlogged.go", // a pipeline's source has table events
 	// This is a sentence of Kafka Connect.
 	"The DLQ topic",
 	// A pipeline's expansion excludes these mistakes.
