@@ -47,7 +47,7 @@ func allWordings(t *testing.T) map[string][]Wording {
 var outsidePipelines = []string{
 	// A pipeline always sets these keys, and sets them right.
 	"needs table.events.enabled=true.", "the signal orders needs", "the signal sync needs",
-	"table.events.enabled=true there",
+	"table.events.enabled=true there", "the log has no deletes for that",
 	"table.events.enabled=true in ", "(with table.events.enabled=true", "has table.events.enabled=true",
 	"the binlog has no events for that", " and set table.events.enabled=true",
 	"table.events.enabled=true needs", "set connector.class", "topics.regex", "reload.requests: ", "paused.tables",
@@ -79,7 +79,6 @@ var mayNameConnectors = []string{
 	"internal/telemetry/health/health.go", "Stop the connector, and either", "To continue with the records that exist",
 	// This is a stored value, which users read in other words.
 	"so the connector skipped the event",
-	"connectors/internal/cdc/unlogged.go", // a pipeline's source has table events
 	// This is a sentence of Kafka Connect.
 	"The DLQ topic",
 	// A pipeline's expansion excludes these mistakes.
