@@ -38,9 +38,11 @@ func TestTransactionsDuringLoad(t *testing.T) {
 			return nil
 		})
 		if r.source.isPostgres() {
+			if got := strings.Join(calls.all(), " "); !strings.Contains(got, ":3") {
+				t.Errorf("no transaction with lines has arrived during the load: %s", got)
+			}
 			r.edit("second: 10", "second: 1000000")
 			r.wait(r.name)
-			tableRun{node: r.node}.await("a call for each transaction", func() bool { return len(calls.all()) >= 2*id })
 		} else {
 			r.awaitStatus(r.name, "may lack changes of table", "order_lines. The table")
 			r.edit("second: 10", "second: 1000000")
