@@ -46,7 +46,8 @@ func (l *loop) addTableEvent(ctx context.Context, b *bundle, r *record.Record, f
 		e.Sample, err = l.encodeSample(&sample)
 	} else if keep && err == nil && e.Truncates {
 		// Copies need the drop even without a sample. Targets of events then report the truncation.
-		if e.Sample, err = l.encodeSample(&sample); err != nil && !connectors.IsRetriable(err) {
+		e.Sample, err = l.encodeSample(&sample)
+		if err != nil && !connectors.IsRetriable(err) {
 			e.Sample, err = nil, nil
 		}
 	}
