@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/shell"
 )
 
@@ -33,10 +32,7 @@ func pipelineUndoCommand(c *client) *cobra.Command {
 			if in.Discard {
 				return c.show(cmd, done, func(w io.Writer) { showDiscarded(w, done.SavedRows) })
 			}
-			if err := c.show(cmd, done, func(w io.Writer) { showUndone(w, done.SavedRows) }); err != nil {
-				return err
-			}
-			return refusalOf(done.SavedRows)
+			return c.show(cmd, done, func(w io.Writer) { showUndone(w, done.SavedRows) })
 		},
 	}
 	cmd.Flags().StringVar(&in.Incident, "incident", "", "The incident. It is necessary if there are several.")
@@ -44,16 +40,6 @@ func pipelineUndoCommand(c *client) *cobra.Command {
 	cmd.Flags().BoolVar(&in.Discard, "discard", false,
 		"Drop the saved rows for good instead. Without --incident, drop those of all incidents.")
 	return cmd
-}
-
-// refusalOf returns an error if an undo has refused a whole table.
-func refusalOf(all []api.SavedRows) error {
-	for _, saved := range all {
-		if saved.NoUndo != "" {
-			return fault.New(fault.Conflict, "The undo of %s is refused, because %s", saved.Table, saved.NoUndo)
-		}
-	}
-	return nil
 }
 
 func showDiscarded(w io.Writer, all []api.SavedRows) {

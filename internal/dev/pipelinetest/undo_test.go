@@ -257,8 +257,8 @@ func (r undoRun) refuseBehindSum() {
 		return r.pipeline("wait", "copy", "--timeout", "5s").Run() == nil
 	})
 	saved := r.parsedStatus().SavedRows
-	out, err := r.pipeline("undo", "copy", "--incident", saved[0].Incident).CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "is refused, because the table is part of a sum") {
+	out := output(r.t, r.pipeline("undo", "copy", "--incident", saved[0].Incident))
+	if !strings.Contains(string(out), "undo is refused, because the table is part of a sum") {
 		r.t.Errorf("the undo says:\n%s", out)
 	}
 	r.requireStates("refused", map[string]int{"paid": 100})

@@ -32,7 +32,7 @@ const (
 )
 
 // Undo puts the saved rows of an incident back into their copies, or discards them. It returns when
-// the sinks have finished. It fails if it refuses all tables, and otherwise names the refused ones.
+// the sinks have finished.
 func (s *Operator) Undo(ctx context.Context, name string, in api.IncidentUndoRequest) (*api.Undone, error) {
 	p, err := s.live.Get(name)
 	if err != nil {
@@ -50,11 +50,6 @@ func (s *Operator) Undo(ctx context.Context, name string, in api.IncidentUndoReq
 	chosen, err := chooseSaved(p, book.List(), in)
 	if err != nil {
 		return nil, err
-	}
-	isAllowed := func(e live.SavedEntry) bool { return status.NoUndo(p, e.Target, e.Table) == "" }
-	if !in.Discard && !slices.ContainsFunc(chosen, isAllowed) {
-		return nil, fault.New(fault.Conflict, "The undo of %s is refused, because %s", chosen[0].Table,
-			status.NoUndo(p, chosen[0].Target, chosen[0].Table))
 	}
 	out := &api.Undone{}
 	for _, sink := range p.With(api.RoleTarget) {
