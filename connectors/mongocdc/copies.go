@@ -125,7 +125,7 @@ func (s *stream) noteDDL(c *change) {
 	s.copiesChanged()
 }
 
-// endRead discards what is being read of a collection that is gone.
+// endRead discards the running read of a collection that is gone.
 func (s *stream) endRead(c collection) {
 	for _, w := range s.snap.windows[c] {
 		w.void = true

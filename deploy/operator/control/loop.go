@@ -39,7 +39,7 @@ type kind interface {
 	// sync brings the cluster to what the resource says, and fills in the status. Its errors are refusals, or pass by
 	// themselves.
 	sync(ctx context.Context, o resource) (verdict, error)
-	// remove deletes what the resource names. After a refusal, the resource stays.
+	// remove deletes the object of the resource. After a refusal, the resource stays.
 	remove(ctx context.Context, o resource) error
 }
 
