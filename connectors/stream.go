@@ -154,6 +154,10 @@ const CauseTruncated = "was truncated"
 // of the table have changed, but no cascade is known to have run. It is stored in topics.
 const CauseNewCascades = "has other foreign key cascades than before"
 
+// CauseLostValues is the TableEvent.Cause of a reload that only copies need: targets of events have
+// got each change, though some without the values that the log lacks. It is stored in topics.
+const CauseLostValues = "has changed before Millrace could look up values for its copies"
+
 // CauseCreatedAgain is the TableEvent.Cause of a reload that only copies need: targets of events
 // have got a truncation for the drop, and get the new rows as inserts. It is stored in topics.
 const CauseCreatedAgain = "was dropped and created again"

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -18,7 +19,6 @@ import (
 type filler struct {
 	c    *conn  // nil: there is none yet
 	rows []lack // of the batch in the making
-	told bool   // that values may not be read
 	most int    // so many are filled at a time: their values must fit into memory (I8)
 	// unmoved has the new keys of rows whose move no copy has got.
 	unmoved map[string]bool
@@ -87,39 +87,9 @@ func (f *filler) fill(ctx context.Context, s *stream) error {
 	}
 	size, gone := s.batch.Size, map[int]bool{}
 	for sh, rows := range byTable {
-		err := f.fillTable(ctx, s, sh, rows)
-		if s.set.TableEvents && s.set.ReadsNew() && isOutdated(err) {
+		if err := f.completeRows(ctx, s, sh, rows, gone); err != nil { // the batch waits, with what it lacks
 			f.close()
-			s.snap.Reload(sh.id, "has changed before Millrace could read values that the log lacks")
-			for _, l := range rows {
-				gone[l.record] = true
-			}
-			continue
-		}
-		if errors.Is(err, snapshot.ErrChanged) { // what is being read is read anew, as it is now; otherwise the row goes on with what it lacks, and who needs it whole says so
-			f.close()
-			s.snap.MissedValues(sh.id)
-			continue
-		}
-		if stateOf(err) == statePrivilege && !s.snap.Reading(sh.id) { // changes can be followed without the right to read
-			if !f.told {
-				f.told = true
-				s.log.Warn("updated rows lack large values: the update changed their key, and the connector cannot read the values from the table", "table", sh.id, "err", err)
-			}
-			continue
-		}
-		if err != nil { // the batch waits, with what it lacks
-			f.close()
-			return fmt.Errorf("cannot read the large values that updates of %s lack: %w", sh.id, err)
-		}
-		takeFromBatch(s.batch.Records, rows)
-		if s.set.marksLostValues() {
-			f.markLost(s, rows)
-			continue
-		}
-		if err := f.leaveOut(ctx, s, rows, gone); err != nil {
-			f.close()
-			return fmt.Errorf("cannot leave out the rows of %s that are gone: %w", sh.id, err)
+			return err
 		}
 	}
 	f.most = min(256, fillBytes/max(1, (s.batch.Size-size)/len(f.rows)))
@@ -130,6 +100,54 @@ func (f *filler) fill(ctx context.Context, s *stream) error {
 		s.batch.Records = slices.DeleteFunc(s.batch.Records, func(record.Record) bool { at++; return gone[at] })
 	}
 	return nil
+}
+
+// completeRows looks up the values that some rows of one table lack. It adds the changes that must
+// not go on to gone. A create never goes on without a value or a mark, because a sink would write
+// NULL.
+func (f *filler) completeRows(ctx context.Context, s *stream, sh *shape, rows []lack, gone map[int]bool) error {
+	err := f.fillTable(ctx, s, sh, rows)
+	switch denied := stateOf(err) == statePrivilege; {
+	case isOutdated(err):
+		f.close()
+		f.giveUp(s, sh, rows, gone)
+		return nil
+	case denied && s.set.debezium && !s.snap.Reading(sh.id): // Debezium needs no SELECT, and marks such values
+		return nil
+	case denied:
+		return connectors.Retriable(fmt.Errorf("cannot read the values of table %s that the log lacks: %w; "+
+			"run GRANT SELECT ON %s TO %s", sh.id, err, sh.id.quoted(), quoteName(s.set.user)))
+	case err != nil:
+		return fmt.Errorf("cannot read the large values that updates of %s lack: %w", sh.id, err)
+	}
+	takeFromBatch(s.batch.Records, rows)
+	if s.set.marksLostValues() {
+		f.markLost(s, rows)
+		return nil
+	}
+	if err := f.leaveOut(ctx, s, rows, gone); err != nil {
+		return fmt.Errorf("cannot leave out the rows of %s that are gone: %w", sh.id, err)
+	}
+	return nil
+}
+
+// giveUp handles the rows of a table that has changed before their look-up. These rows still exist,
+// so no later change completes their copies, and the table is read again.
+func (f *filler) giveUp(s *stream, sh *shape, rows []lack, gone map[int]bool) {
+	hasCreate := slices.ContainsFunc(rows, func(l lack) bool { return l.create })
+	switch {
+	case s.set.marksLostValues(): // targets of events still get the changes
+		takeFromBatch(s.batch.Records, rows)
+		f.markLost(s, rows) // first, because the reload would keep all copies from applying them
+		s.snap.Reload(sh.id, connectors.CauseLostValues)
+	case s.set.TableEvents && s.set.ReadsNew(), hasCreate && !s.set.debezium:
+		s.snap.Reload(sh.id, "has changed before Millrace could read values that the log lacks")
+		for _, l := range rows {
+			gone[l.record] = true
+		}
+	default: // a sink keeps the values that an update lacks, or refuses the update
+		s.snap.MissedValues(sh.id)
+	}
 }
 
 // isOutdated reports whether fillTable has failed because the table has another name, columns or types by now.

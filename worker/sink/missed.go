@@ -44,7 +44,7 @@ func (l *loop) noteMissed(ctx context.Context, tp kafka.TopicPartition, m *kafka
 		return l.findings.noteTruncation(ctx, tp, &event.TableEvent, found)
 	case event.Kind != connectors.TableReloadEnded:
 		return l.findings.set(ctx, tp, &event.TableEvent, nil)
-	case event.Cause == "" || event.EndsTruncation():
+	case event.Cause == "" || event.EndsTruncation() || event.Cause == connectors.CauseLostValues:
 		return nil
 	case event.Cause == connectors.CauseNewCascades || event.Cause == connectors.CauseCreatedAgain:
 		return nil
@@ -72,8 +72,8 @@ func (l *loop) noteLostValues(ctx context.Context, msgs []kafka.Fetched) {
 	for t, m := range last {
 		l.findings.noteLostValues(ctx, t.tp, &connectors.Finding{
 			Code: connectors.CodeChangesMissed, Table: t.Name, Source: t.Source,
-			Message: fmt.Sprintf("At %s, a row of table %s was gone before Millrace could read values that the log "+
-				"lacks, so the copy lacks a change of it. REPLICA IDENTITY FULL avoids this for large values",
+			Message: fmt.Sprintf("At %s, Millrace could no longer read values of table %s that the log lacks, so the "+
+				"copy lacks a change. REPLICA IDENTITY FULL avoids this for large values",
 				time.UnixMilli(m.TimestampMS).UTC().Format(time.DateTime+" MST"), t.Name),
 		})
 	}

@@ -291,6 +291,32 @@ func TestFailedLookUpWritesNoNull(t *testing.T) {
 	requireChanges(t, "the endpoint", updates, "UPDATE without body", "UPDATE "+body, "UPDATE "+body)
 }
 
+func TestLookUpAfterAMigration(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	source := postgresDatabase(t, "REPLICATION")
+	r := tableRun{node: startNode(t), source: source, tg: newTarget(t, "postgres", source)}
+	events, url := httpInbox(t)
+	r.write("CREATE TABLE t (id int PRIMARY KEY, n int, body text)", "ALTER TABLE t ALTER body SET STORAGE EXTERNAL",
+		"INSERT INTO t SELECT n, 0, repeat('x', 3000) FROM generate_series(1, 2) n")
+	r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: %q}], targets: [{name: copy, url: %q}, {name: http, url: %q}]}`,
+		source.url(), r.tg.url, url))
+	r.wait("copy")
+	r.write("UPDATE t SET n = 1 WHERE id = 1; UPDATE t SET id = 20, n = 2 WHERE id = 2; " +
+		"ALTER TABLE t RENAME body TO note")
+	r.wait("copy")
+	awaitRows(t, r.tg.sql, "SELECT concat_ws(' ', id, n, length(note)) AS row FROM t ORDER BY id",
+		"1 1 3000", "20 2 3000")
+	requireChanges(t, "the endpoint", receivedChanges(t, events, "t", "id"), "UPDATE 1", "DELETE 2", "INSERT 20")
+
+	r.write("UPDATE t SET n = 3 WHERE id = 1; REVOKE SELECT ON t FROM CURRENT_USER")
+	r.awaitStatus("copy", "cannot read the values of table public.t", "GRANT SELECT")
+	r.write("GRANT SELECT ON t TO CURRENT_USER")
+	r.await("the update", func() bool { return len(receivedChanges(t, events, "t", "note")) == 4 })
+	requireChanges(t, "the endpoint", receivedChanges(t, events, "t", "note")[3:], "UPDATE "+strings.Repeat("x", 3000))
+	r.requireNothingMissed()
+}
+
 func TestFailedLookUpInOtherTargets(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()

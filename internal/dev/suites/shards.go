@@ -328,7 +328,7 @@ var pipelineShards = []suite{
 			TestShadowWritesNoReports TestMySQLStatementsKeepReloadWaiting
 			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
 			TestTruncationsReachReceivers TestEventsOfUnpublishedTables TestEventsOfNewTables
-			TestFailedLookUpWritesNoNull TestFailedLookUpInOtherTargets
+			TestFailedLookUpWritesNoNull TestFailedLookUpInOtherTargets TestLookUpAfterAMigration
 			TestDropsReachReceivers TestPartitionsAskOnlyAfterALoss
 			TestTruncationInAllPartitions TestKeyOfSharedStep TestURLsArriveAsWritten
 			TestTraceMissingRow TestTraceUnsentMail TestTraceThroughSteps TestBusyReceivers TestQueuesDown

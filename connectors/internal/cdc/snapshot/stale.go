@@ -57,7 +57,10 @@ func (n *staleTables[K]) Unread(id K, cause string) {
 }
 
 // mildCauses are the causes for which some targets of events do not ask, the mildest first.
-var mildCauses = []string{"", connectors.CauseNewCascades, connectors.CauseCreatedAgain, connectors.CauseLostPartition}
+var mildCauses = []string{
+	"", connectors.CauseLostValues, connectors.CauseNewCascades, connectors.CauseCreatedAgain,
+	connectors.CauseLostPartition,
+}
 
 // graverCause returns the cause of a reload that has two. That is the earlier one, unless it is
 // milder, and so would hide a loss from the targets of events.
