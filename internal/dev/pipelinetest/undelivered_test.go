@@ -194,6 +194,32 @@ func TestRemovalsDeliverFirst(t *testing.T) {
 	requireTexts(t, "the deleted pipeline", takeChanges(t, hook, &taken), "a INSERT 2")
 }
 
+func TestEditsReadTheLogFirst(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	first, second, n := postgresDatabase(t, "REPLICATION"), postgresDatabase(t, "REPLICATION"), startNode(t)
+	execute(t, first.db, "CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE unused (LIKE a INCLUDING ALL)")
+	execute(t, second.db, "CREATE TABLE b (id int PRIMARY KEY)")
+	hook, hookURL := httpInbox(t)
+	file := func(moreSources string) string {
+		return fmt.Sprintf(`{pipeline: p, sources: [{name: first, url: %q}, %s], tables: [a, b, unused],
+			targets: [{name: hook, url: "%s/in", tables: [a, b]}]}`, first.url(), moreSources, hookURL)
+	}
+	n.apply(file(fmt.Sprintf("{name: second, url: %q}", second.url())))
+	n.wait("p")
+	output(t, n.pipeline("pause", "p"))
+	n.awaitStatus("p", "p: paused")
+	execute(t, second.db, "INSERT INTO b VALUES (1)")
+	if text, err := n.applyAnswer(file("")); err == nil || !strings.Contains(text, "The source is paused") {
+		t.Fatalf("the edit drops a slot with an unread change: %s", text)
+	}
+	output(t, n.pipeline("table", "remove", "p", "unused")) // the target never gets it
+	output(t, n.pipeline("resume", "p"))
+	n.apply(file(""))
+	var taken int
+	requireTexts(t, "the removed source", takeChanges(t, hook, &taken), "b INSERT 1")
+}
+
 // During an outage, a table can reload, but the pipeline cannot go without the waiting changes.
 func TestRequestsDuringAnOutage(t *testing.T) {
 	testkit.Integration(t, "database servers")

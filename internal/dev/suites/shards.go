@@ -339,7 +339,8 @@ var pipelineShards = []suite{
 		tests: selection{pipelinetest: `
 			TestRemovalFreesTheSource TestRestoredSourceKeepsTheBacklog
 			TestWebhookWaitsAtItsLimit TestReloadPassesAWaitingSource TestOnlyMillraceTrimsItsTopics
-			TestSourceWaitsForUnlimitedRetention TestRemovalsDeliverFirst TestRequestsDuringAnOutage`},
+			TestSourceWaitsForUnlimitedRetention TestRemovalsDeliverFirst TestRequestsDuringAnOutage
+			TestEditsReadTheLogFirst`},
 	},
 	{
 		name: "edits", subject: "edits, reloads and replays beside targets of events",

@@ -1,6 +1,7 @@
 package revision
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -17,6 +18,9 @@ type Cut struct {
 	backlog.Route
 	// IsPartial means that the connectors stay, and only some tables are removed.
 	IsPartial bool
+	// Removes selects the tables that the target no longer gets. It is nil if the target keeps all its
+	// tables, or is removed itself.
+	Removes func(table string) bool
 	// IsMixed means that the waiting changes would stay, but pass a mixture of the old and new
 	// steps. Nobody can give them up.
 	IsMixed bool
@@ -54,12 +58,13 @@ func (c *Change) Cuts(cluster stored.Cluster) (cuts []Cut) {
 }
 
 // CutsOfDeletion returns the ways of a pipeline whose targets need their waiting changes.
-func CutsOfDeletion(p *stored.Pipeline) (cuts []Cut) {
+func CutsOfDeletion(cluster stored.Cluster, p *stored.Pipeline) (cuts []Cut) {
 	for _, chain := range p.Chains() {
 		cut := Cut{
 			Route: p.RouteOf(chain), Chain: chain, Queues: chain,
 			Selects: func(table string) bool { return p.Delivers(chain.Sink().Part, table) },
 		}
+		cut.HasSameRows = cut.HasSameRows && !reportsLostLog(cluster, chain.Source())
 		cut.SkipsLoads = cut.HasSameRows && !chain.Sink().AsTarget().Events
 		if cut.Need() != backlog.NoNeed {
 			cuts = append(cuts, cut)
@@ -73,6 +78,7 @@ func (c *Change) cutOf(chain stored.Chain) (_ Cut, isCut bool) {
 	isGone := func(m stored.Member) bool { return c.Next.Member(m.Name).Name == "" }
 	gets := func(table string) bool { return c.Old.Delivers(sink.Part, table) }
 	cut := Cut{Chain: chain, Selects: gets, Queues: chain}
+	cut.Removes = c.removedTables(sink.Part, cmp.Or(next.Part, sink.Part))
 	isSevered := slices.ContainsFunc(chain, isGone) || !slices.Contains(next.Inputs(), chain[len(chain)-2].Topic())
 	if isSevered || slices.Contains(c.Switched, sink.Part) {
 		cut.IsMixed = !isSevered
@@ -81,25 +87,39 @@ func (c *Change) cutOf(chain stored.Chain) (_ Cut, isCut bool) {
 		}
 		return cut, true
 	}
-	wasRead, isRead := stored.ReadTables(c.Old.Spec), stored.ReadTables(c.Next.Spec)
-	cut.IsPartial = true
-	cut.Selects = func(table string) bool {
-		stays := isRead(table) && c.Next.Delivers(next.Part, table)
-		return wasRead(table) && gets(table) && !stays
-	}
-	was := api.PipelineSpec{Tables: tablesOf(c.Old, sink.Part)}
-	is := api.PipelineSpec{Tables: tablesOf(c.Next, next.Part)}
-	return cut, stored.MayAddTables(c.Next.Spec, c.Old.Spec) || stored.MayAddTables(is, was)
+	cut.IsPartial, cut.Selects = true, cut.Removes
+	return cut, cut.Removes != nil
 }
 
-// tablesOf returns the patterns of a target's tables.
-func tablesOf(p *stored.Pipeline, target string) []string {
+// removedTables returns Cut.Removes for a target, which the change may rename.
+func (c *Change) removedTables(oldName, nextName string) func(table string) bool {
+	was, _ := tablesOf(c.Old, oldName)
+	is, isKept := tablesOf(c.Next, nextName)
+	if !isKept || !stored.MayAddTables(c.Next.Spec, c.Old.Spec) && !stored.MayAddTables(is, was) {
+		return nil
+	}
+	wasRead, isRead := stored.ReadTables(c.Old.Spec), stored.ReadTables(c.Next.Spec)
+	return func(table string) bool {
+		stays := isRead(table) && c.Next.Delivers(nextName, table)
+		return wasRead(table) && c.Old.Delivers(oldName, table) && !stays
+	}
+}
+
+// tablesOf returns a spec that has only the patterns of a target's tables.
+func tablesOf(p *stored.Pipeline, target string) (_ api.PipelineSpec, exists bool) {
 	for _, t := range p.Spec.Targets {
 		if definition.NameOf(t) == target {
-			return t.Tables
+			return api.PipelineSpec{Tables: t.Tables}, true
 		}
 	}
-	return nil
+	return api.PipelineSpec{}, false
+}
+
+// RemovesSource reports whether the next pipeline has no source in the place of an old one.
+func (c *Change) RemovesSource(source stored.Member) bool {
+	return !slices.ContainsFunc(c.Next.With(api.RoleSource), func(m stored.Member) bool {
+		return m.Name == source.Name || m.Part == source.Part
+	})
 }
 
 // keepsDatabase reports whether the next pipeline reads the database of an old source.
@@ -118,6 +138,10 @@ func (c *Change) keepsDatabase(source stored.Member) bool {
 
 // hasLostLog reports whether a source's server may have been restored under its address.
 func (c *Change) hasLostLog(cluster stored.Cluster, source stored.Member) bool {
+	return c.Broken[source.Part] || reportsLostLog(cluster, source)
+}
+
+func reportsLostLog(cluster stored.Cluster, source stored.Member) bool {
 	hasGap := func(t api.TaskProgress) bool { return t.Gap != nil && t.Gap.LostLog }
-	return c.Broken[source.Part] || slices.ContainsFunc(cluster.Report(source.Name).Tasks, hasGap)
+	return slices.ContainsFunc(cluster.Report(source.Name).Tasks, hasGap)
 }

@@ -42,7 +42,7 @@ func (s *Runner) delete(ctx context.Context, name string, r Removal) (*api.Delet
 	if err != nil {
 		return nil, err
 	}
-	cuts := revision.CutsOfDeletion(p)
+	cuts := revision.CutsOfDeletion(s.cluster, p)
 	if err := s.checkDeletion(ctx, p, r, cuts); err != nil {
 		return nil, err
 	}
@@ -99,7 +99,8 @@ func (s *Runner) deliverLast(ctx context.Context, p *stored.Pipeline) (*stored.P
 	if len(p.Intent.Before) == 0 {
 		return p, nil
 	}
-	if err := s.drainer.deliverAll(ctx, deletionOf(p, p.Intent.DiscardsWaiting), revision.CutsOfDeletion(p)); err != nil {
+	cuts := revision.CutsOfDeletion(s.cluster, p)
+	if err := s.drainer.deliverAll(ctx, deletionOf(p, p.Intent.DiscardsWaiting), cuts); err != nil {
 		return nil, err
 	}
 	final := *p.Intent

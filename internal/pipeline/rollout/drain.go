@@ -35,8 +35,8 @@ func (s drainer) checkFirst(ctx context.Context, c *revision.Change) error {
 		return err
 	}
 	e, cuts := endingOf(c), c.Cuts(s.cluster)
-	partial := slices.DeleteFunc(slices.Clone(cuts), func(cut revision.Cut) bool { return !cut.IsPartial })
-	if err := s.readLogs(ctx, e, partial); err != nil {
+	unread := slices.DeleteFunc(slices.Clone(cuts), func(cut revision.Cut) bool { return !s.losesUnread(c, cut) })
+	if err := s.readLogs(ctx, e, unread); err != nil {
 		return err
 	}
 	return s.deliverPresent(ctx, e, cuts)

@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -21,6 +22,23 @@ import (
 // Changes also wait in a source's log. A request that removes a table or a slot therefore first lets
 // the source write them to Kafka. The proof is a token in the source's own topic, so it needs no
 // running target.
+
+// losesUnread reports whether a change would lose what the source of a cut has not read yet.
+func (s drainer) losesUnread(c *revision.Change, cut revision.Cut) bool {
+	source := cut.Source()
+	switch {
+	case !cut.IsPartial && (cut.IsBroken || c.Broken[source.Part]): // the edit is the remedy
+		return false
+	case c.RemovesSource(source): // as in a deletion
+		_, hasSlot := keeperOf(source)
+		return hasSlot && !c.Old.CutOver && cut.Sink().AsTarget().Events
+	case cut.Removes == nil:
+		return false
+	}
+	// A sink that does not run may report no tables.
+	tables := slices.Collect(maps.Keys(s.live.Observe(c.Old).Stream(source, cut.Sink()).Tables))
+	return len(tables) == 0 || slices.ContainsFunc(tables, cut.Removes)
+}
 
 // readLogs returns when the sources of some cuts have reached the present ends of their logs.
 func (s drainer) readLogs(ctx context.Context, e ending, cuts []revision.Cut) error {
