@@ -183,8 +183,10 @@ func (o Observation) showCopy(t *api.PipelineTable) {
 // wrong.
 func (o Observation) outdateProof(t *api.PipelineTable, hasProblem bool) {
 	c := o.CopyStates[control.ID{Source: t.Source, Target: t.Target, Table: t.Table}]
-	isGood := t.Proof != nil && (t.Proof.Result == api.ProofEqual || t.Proof.Result == api.ProofKept)
-	if isGood && t.State == api.TableDegraded && (hasProblem || c.IsWrong()) {
+	saysEqual := t.Proof != nil &&
+		slices.Contains([]string{api.ProofEqual, api.ProofKept, api.ProofPartial}, t.Proof.Result)
+	isWrong := t.State == api.TableSuspended || t.State == api.TableDegraded && (hasProblem || c.IsWrong())
+	if saysEqual && isWrong {
 		t.Proof = new(*t.Proof)
 		t.Proof.Result, t.Proof.Reason = api.ProofUnknown, "the last result is older than the table's problem"
 		t.Proof.Repaired = false

@@ -22,3 +22,20 @@ func TestStatusNamesASilentTarget(t *testing.T) {
 		t.Error(notes)
 	}
 }
+
+func TestWrongTableIsNotCalledEqual(t *testing.T) {
+	t.Parallel()
+	for _, result := range []string{api.ProofEqual, api.ProofKept, api.ProofPartial} {
+		for state, want := range map[api.TableState]string{
+			api.TableStreaming: result, api.TableDegraded: api.ProofUnknown, api.TableSuspended: api.ProofUnknown,
+		} {
+			proof := &api.TableProof{Result: result}
+			table := &api.PipelineTable{}
+			table.State, table.Proof = state, proof
+			Observation{}.outdateProof(table, true)
+			if table.Proof.Result != want || proof.Result != result {
+				t.Errorf("%s, %s: shows %s and stores %s", result, state, table.Proof.Result, proof.Result)
+			}
+		}
+	}
+}
