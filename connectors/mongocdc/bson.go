@@ -294,11 +294,14 @@ func (h *shapes) wholeRows(c *change, typ string, id record.Datum) (t *record.Ta
 		return t, before, nil, err
 	}
 	doc := c.full
-	if doc == nil && c.update != nil {
+	if doc == nil && c.update != nil && !h.set.events {
 		doc = c.update.set
 	}
 	if after, err = row(doc); err != nil {
 		return nil, nil, nil, err
+	}
+	if doc == nil && h.set.events { // it is gone, and readers would take NULL for its value
+		after[1] = record.Datum{}
 	}
 	if c.before != nil {
 		before, err = row(c.before)

@@ -224,7 +224,9 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 	if slices.Contains(s.set.skipped, c.op) {
 		return records, nil
 	}
-	if s.set.events && c.op == record.OpUpdate && c.full == nil { // the document is gone, and the log will say so
+	// Copies need no update of a document that is gone, because its delete follows.
+	isGone := s.set.events && c.op == record.OpUpdate && c.full == nil
+	if isGone && (!s.set.stream || !cdc.Matches(s.set.eventTables, c.coll.String())) {
 		return records, nil
 	}
 	records = s.describe(records, c.coll)
@@ -232,7 +234,9 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 	if err != nil {
 		return nil, fmt.Errorf("%s of %s, _id %s, at %s: %w", c.op, c.coll, c.id, c.at, err)
 	}
-	s.snap.touch(c)
+	if !isGone {
+		s.snap.touch(c)
+	}
 	row := after
 	if row == nil {
 		row = before
@@ -242,7 +246,9 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 		TimestampMS: c.ms, Headers: s.set.typeHeaders(c.full),
 		Value: &record.ChangeEvent{Table: t, Op: c.op, Before: before, After: after, Source: src},
 	}
-	if c.op == record.OpUpdate && c.full == nil {
+	if isGone {
+		r.Headers = []record.Header{record.TextHeader(connectors.EventsOnlyHeader, connectors.EventsOnlyPlain)}
+	} else if c.op == record.OpUpdate && c.full == nil {
 		r.Headers = []record.Header{{Key: updateHeader, Value: c.update.note()}}
 	}
 	if c.op == record.OpDelete && c.before == nil && s.set.stream {
