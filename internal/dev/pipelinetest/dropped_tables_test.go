@@ -29,7 +29,7 @@ func TestDropsReachReceivers(t *testing.T) {
 				r.write("CREATE TABLE "+table+" (n int PRIMARY KEY)",
 					fmt.Sprintf("INSERT INTO %s VALUES (%d)", table, n))
 			}
-			for _, table := range []string{"gone", "later", "again", "renamed", "swapped", "staged"} {
+			for _, table := range []string{"gone", "later", "again", "renamed", "swapped", "staged", "live", "fresh"} {
 				create(table, 1)
 			}
 			if kind == "all tables" {
@@ -56,17 +56,26 @@ func TestDropsReachReceivers(t *testing.T) {
 			r.wait("copy")
 			r.write("ALTER TABLE other RENAME TO renamed")
 			r.wait("copy")
+			// The receiver's table has other rows than the source's now.
+			acceptSwap := func(table string) {
+				if source.isPostgres() {
+					table = "public." + table
+				} else {
+					table = source.name + "." + table
+				}
+				r.awaitStatus("copy", "missed accept copy "+table)
+				r.command("missed", "accept", "copy", table)
+				r.wait("copy")
+			}
+			r.write("DROP TABLE live", "ALTER TABLE fresh RENAME TO live")
+			acceptSwap("live")
 			r.Kill() // the next task knows the table only from its notes
 			r.write("DROP TABLE gone",
 				"ALTER TABLE swapped RENAME TO old", "ALTER TABLE staged RENAME TO swapped", "DROP TABLE old",
 				"ALTER TABLE renamed RENAME TO other", "INSERT INTO other VALUES (2)",
 				"ALTER TABLE other RENAME TO renamed", "INSERT INTO renamed VALUES (3)")
 			r.start()
-			if source.isPostgres() { // the receiver's table has other rows than the source's now
-				r.awaitStatus("copy", "missed accept copy public.swapped")
-				r.command("missed", "accept", "copy", "public.swapped")
-			}
-			r.wait("copy")
+			acceptSwap("swapped")
 			for table, want := range map[string][]string{
 				"gone": {"TRUNCATE"}, "later": {"TRUNCATE", "INSERT 2"}, "again": {"TRUNCATE", "INSERT 2"},
 				"renamed": {"INSERT 3"}, "other": {"INSERT 2"}, "swapped": nil, "staged": nil,
@@ -95,6 +104,17 @@ func TestDropsReachReceivers(t *testing.T) {
 		insert(2)
 		r.wait("copy")
 		requireChanges(t, "the endpoint", receivedChanges(t, events, "t", "_id"), "TRUNCATE", "INSERT 2")
+
+		r.Kill() // the document is gone before the source looks it up
+		_, err := db.Collection("t").UpdateByID(t.Context(), 2, bson.M{"$set": bson.M{"state": "paid"}})
+		check(t, err)
+		_, err = db.Collection("t").DeleteOne(t.Context(), bson.M{"_id": 2})
+		check(t, err)
+		r.start()
+		r.wait("copy")
+		requireChanges(t, "the endpoint", receivedChanges(t, events, "t", "_id"),
+			"TRUNCATE", "INSERT 2", "UPDATE 2", "DELETE 2")
+		requireChanges(t, "the endpoint", receivedChanges(t, events, "t", "doc")[2:3], "UPDATE without doc")
 		r.requireNothingMissed()
 	})
 }
