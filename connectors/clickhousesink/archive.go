@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 var _ follow.Archive = (*tableEditor)(nil)
@@ -207,6 +208,9 @@ func (ed *tableEditor) DropEqual(ctx context.Context, from follow.Destination, c
 	}
 	return ed.swapper.swap(ctx, saved, next)
 }
+
+// RestoreAt implements follow.VersionedArchive.
+func (ed *tableEditor) RestoreAt(next *record.Record) { ed.event = next }
 
 // Restore implements follow.Archive. The target has no constraints.
 func (ed *tableEditor) Restore(ctx context.Context, saved, copyName string) (refused int64, err error) {

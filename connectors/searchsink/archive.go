@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 var _ follow.Archive = (*indexEditor)(nil)
@@ -161,6 +162,9 @@ func haveSameValues(old, now source) bool {
 	}
 	return true
 }
+
+// RestoreAt implements follow.VersionedArchive.
+func (e *indexEditor) RestoreAt(next *record.Record) { e.event = next }
 
 // Restore implements follow.Archive. The target has no constraints.
 func (e *indexEditor) Restore(ctx context.Context, saved, copyName string) (refused int64, err error) {

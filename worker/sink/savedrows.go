@@ -162,6 +162,13 @@ func (s *savedRows) hasUncounted() bool {
 	return isAnyUncounted(s.tables)
 }
 
+// carried returns the tables whose rows a count may put back.
+func (s *savedRows) carried() []guard.SavedTable {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.DeleteFunc(slices.Collect(maps.Values(s.tables)), func(t guard.SavedTable) bool { return !t.Carried })
+}
+
 func isAnyUncounted(tables map[string]guard.SavedTable) bool {
 	for _, table := range tables {
 		if table.Uncounted {
@@ -244,6 +251,12 @@ func (l *loop) passRequest(ctx context.Context, r guard.Request) (err error) {
 	tp := slices.MinFunc(slices.Collect(maps.Keys(l.offsets.done)), func(a, b kafka.TopicPartition) int {
 		return cmp.Compare(a.Topic, b.Topic)
 	})
+	r.Positions = map[string]guard.Position{}
+	for _, saved := range slices.Concat(l.saved.carried(), r.Undo) {
+		if position, isKnown := l.tables.positionOf(saved, l.offsets.done); isKnown {
+			r.Positions[saved.Name] = position
+		}
+	}
 	text, _ := json.Marshal(r) // it has only text and numbers
 	event := connectors.TableEvent{Kind: connectors.SavedRowsRequest, Request: string(text), Stream: true}
 	sample := &record.Record{Topic: tp.Topic, Partition: tp.Partition, Offset: l.offsets.done[tp]}
@@ -257,6 +270,31 @@ func (l *loop) passRequest(ctx context.Context, r guard.Request) (err error) {
 		}
 	}
 	return err
+}
+
+// positionOf returns the position of the source's table whose rows were saved. done has the
+// positions of the normal reading.
+func (c *catalog) positionOf(saved guard.SavedTable, done map[kafka.TopicPartition]int64) (guard.Position, bool) {
+	var named, ofShard []*table
+	for tp := range done {
+		if t := c.byName[tableKey{tp, saved.Table}]; t != nil {
+			if named = append(named, t); t.Topic == saved.Shard {
+				ofShard = append(ofShard, t)
+			}
+		}
+	}
+	if len(ofShard) > 0 {
+		named = ofShard
+	}
+	if len(named) != 1 {
+		return guard.Position{}, len(named) > 0
+	}
+	t := named[0]
+	position := guard.Position{Topic: t.tp.Topic, Partition: t.tp.Partition, Offset: done[t.tp]}
+	if h := t.openHold(); h != nil {
+		position.Offset = min(position.Offset, h.Next)
+	}
+	return position, true
 }
 
 // unmarkProven removes the gap from the marks of the log's changes, for the copies that are right

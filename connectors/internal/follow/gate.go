@@ -50,6 +50,8 @@ type gate struct {
 	listing   []*State
 	// hasKept caches whether a copy has a table of kept rows.
 	hasKept map[string]bool
+	// positions are those of the running request.
+	positions map[string]guard.Position
 }
 
 // newGate returns nil outside a pipeline, where nobody would answer questions or expire saved rows.

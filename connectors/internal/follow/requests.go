@@ -42,6 +42,7 @@ func (f *Follower) FinishRequest(ctx context.Context) error {
 }
 
 func (g *gate) serve(ctx context.Context, r guard.Request) error {
+	g.positions = r.Positions
 	if err := g.saved.load(ctx); err != nil {
 		return err
 	}

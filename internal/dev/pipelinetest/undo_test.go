@@ -518,6 +518,7 @@ func TestUndo(t *testing.T) {
 		"mask-asked":  {"postgres", all[:1], undoRun.maskDuringQuestion},
 		"keep":        {"postgres", all, undoRun.keepByKeys},
 		"two-sources": {"postgres", all[:1], undoRun.addSecondSource},
+		"versions":    {"postgres", []string{"clickhouse", "opensearch"}, undoRun.undoAtOwnVersions},
 		"approved":    {"postgres", all[:1], undoRun.removeApprovedColumn},
 		"deployment":  {"postgres", all[:1], undoRun.restoreAfterDeployment},
 		"read-only":   {"postgres", all[:1], undoRun.refuseWrites},
@@ -534,4 +535,32 @@ func TestResetBinlog(t *testing.T) {
 	r := undoRun{node: startNode(t), source: mysqlSource(t, "mariadb", server)}
 	r.begin(tableTargets[:1])
 	r.resetLog()
+}
+
+// undoAtOwnVersions needs targets whose versions follow from offsets. The topic of the later source
+// has higher ones, and so has the normal reading beside a paused table.
+func (r undoRun) undoAtOwnVersions() {
+	other := sourceServer(r.t, "postgres")(r.t)
+	execute(r.t, other.db, "CREATE TABLE others (id int PRIMARY KEY)")
+	r.write("CREATE TABLE busy (id int PRIMARY KEY)")
+	r.apply(strings.Replace(r.file(), "sources: [{",
+		fmt.Sprintf("sources: [{name: another, url: %q}, {name: source, ", other.url()), 1))
+	r.wait("copy")
+	r.restoreLastNight()
+
+	r.command("table", "pause", "copy", "orders")
+	r.await("the pause", func() bool {
+		return !slices.ContainsFunc(r.parsedStatus().Tables, func(t api.PipelineTable) bool {
+			return t.Table == "public.orders" && t.State != api.TablePaused
+		})
+	})
+	r.write("UPDATE orders SET state = 'sent' WHERE id = 1", "INSERT INTO busy SELECT generate_series(1, 10)")
+	for _, tg := range r.targets {
+		r.await("the later rows", func() bool { return len(tg.read([]string{"busy"})["busy"].rows) == 10 })
+	}
+	r.command("undo", "copy")
+	r.command("table", "resume", "copy", "orders")
+	r.write("UPDATE orders SET state = 'sent' WHERE id = 2")
+	r.wait("copy")
+	r.requireStates("changed after the undo", map[string]int{"paid": 198, "sent": 2})
 }

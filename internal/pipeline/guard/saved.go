@@ -95,8 +95,21 @@ type Request struct {
 	// Remove saves and deletes these rows. Mark is that of their repair.
 	Remove *Rows  `json:"remove,omitempty"`
 	Mark   string `json:"mark,omitempty"`
+	// Positions has the positions of the tables that may be put back, by their names. The worker sets
+	// it.
+	Positions map[string]Position `json:"positions,omitempty"`
 	// Proven has, by source table, the gap after which its copy is right again. Only the worker reads it.
 	Proven map[string]string `json:"proven,omitempty"`
+}
+
+// Position lies in the topic of a source's table, between the changes that its copy has and those
+// that it will get.
+type Position struct {
+	// Topic is empty if the rows may belong to several topics.
+	Topic     string `json:"topic,omitempty"`
+	Partition int32  `json:"partition,omitempty"`
+	// Offset is that of the next change.
+	Offset int64 `json:"offset,omitempty"`
 }
 
 // Result is the end of a Request.
