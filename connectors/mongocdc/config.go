@@ -186,12 +186,6 @@ var spec = configdef.New(append(ignoredKeys(),
 		Doc: "Whether the connector announces created, reloaded and dropped collections. Records then have the " +
 			"columns _id, as text, and doc, as with document.format=document.",
 	},
-	configdef.Key{
-		Name: connectors.EventTablesKey, Type: configdef.List, Default: "", Check: cdc.CheckRegexes,
-		Group: groupEvents, Importance: configdef.Low, Rows: configdef.RowsStay,
-		Doc: "Pipelines set this key, to regular expressions on database.collection for the collections that reach " +
-			"a target of events. The connector then also sends the updates of documents that are gone.",
-	},
 	cdc.RateKey, cdc.ShardKey, cdc.ReloadRequestsKey, cdc.ContextTableKey, cdc.ContextExcludeKey,
 )...).Declare(cdc.RowEffects, rowEffects).Cross(checkTogether)
 
@@ -281,7 +275,6 @@ type settings struct {
 	beatTopic          string
 	batch              int
 	events, stream     bool // table events, and a stream topic
-	eventTables        []*regexp.Regexp
 	rate               int
 	extension          cdc.Extension
 	reloads            cdc.ReloadRequests
@@ -333,7 +326,6 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 		s.before = v.String(keyBefore)
 	}
 	s.events, s.stream, s.rate = v.Bool(connectors.TableEventsKey), cdc.HasStreamTopic(v), int(v.Int(cdc.KeyRate))
-	s.eventTables, _ = cdc.CompileList(v.List(connectors.EventTablesKey)) // the spec has checked it
 	if s.events && (v.IsSet(keyFormat) && !s.whole || s.full == fullDefault || s.full == fullAvailable ||
 		len(s.skipped) > 0) {
 		return nil, []configdef.Problem{configdef.Problem{Key: connectors.TableEventsKey, Value: "true"}.

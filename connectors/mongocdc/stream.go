@@ -224,9 +224,10 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 	if slices.Contains(s.set.skipped, c.op) {
 		return records, nil
 	}
-	// Copies need no update of a document that is gone, because its delete follows.
+	// A mirror needs no update of a document that is gone, because its delete follows. Only the
+	// readers of a stream know the mark for the other targets.
 	isGone := s.set.events && c.op == record.OpUpdate && c.full == nil
-	if isGone && (!s.set.stream || !cdc.Matches(s.set.eventTables, c.coll.String())) {
+	if isGone && !s.set.stream {
 		return records, nil
 	}
 	records = s.describe(records, c.coll)
@@ -247,7 +248,7 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 		Value: &record.ChangeEvent{Table: t, Op: c.op, Before: before, After: after, Source: src},
 	}
 	if isGone {
-		r.Headers = []record.Header{record.TextHeader(connectors.EventsOnlyHeader, connectors.EventsOnlyPlain)}
+		r.Headers = []record.Header{record.TextHeader(connectors.EventsOnlyHeader, connectors.EventsOnlyLost)}
 	} else if c.op == record.OpUpdate && c.full == nil {
 		r.Headers = []record.Header{{Key: updateHeader, Value: c.update.note()}}
 	}

@@ -134,7 +134,7 @@ const (
 // lostValuesNote ends the name of the note of noteLostValues.
 const lostValuesNote = "/lost-values"
 
-// noteLostValues stores the finding of a change that an archive has skipped.
+// noteLostValues stores the finding of a change that a target has skipped.
 func (f *tableFindings) noteLostValues(ctx context.Context, tp kafka.TopicPartition, found *connectors.Finding) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

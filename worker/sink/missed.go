@@ -55,15 +55,18 @@ func (l *loop) noteMissed(ctx context.Context, tp kafka.TopicPartition, m *kafka
 	return l.findings.set(ctx, tp, &event.TableEvent, found)
 }
 
-// noteLostValues stores a finding for each table of which an archive skips a change. A mirror loses
-// nothing, because the row's delete follows.
+// noteLostValues stores a finding for each table of which an archive or a target of events skips a
+// change. A mirror loses nothing, because the row's delete or a reload follows.
 func (l *loop) noteLostValues(ctx context.Context, msgs []kafka.Fetched) {
-	if !l.tables.keepsPast || l.Settings.Events {
+	skips := l.tables.skipsLostValues
+	if l.Settings.Events {
+		skips = hasUnknownResult
+	} else if !l.tables.keepsPast {
 		return
 	}
 	last := map[*table]*kafka.Fetched{}
 	for i := range msgs {
-		if m := &msgs[i]; l.tables.skipsLostValues(m) && l.tables.selectsMessage(m) {
+		if m := &msgs[i]; skips(m) && l.tables.selectsMessage(m) {
 			if t := l.tables.tableOf(m); t != nil && t.isDescribedAt(m.Offset) {
 				last[t] = m
 			}
@@ -73,7 +76,8 @@ func (l *loop) noteLostValues(ctx context.Context, msgs []kafka.Fetched) {
 		l.findings.noteLostValues(ctx, t.tp, &connectors.Finding{
 			Code: connectors.CodeChangesMissed, Table: t.Name, Source: t.Source,
 			Message: fmt.Sprintf("At %s, Millrace could no longer read values of table %s that the log lacks, so the "+
-				"copy lacks a change. REPLICA IDENTITY FULL avoids this for large values",
+				"target lacks a change. REPLICA IDENTITY FULL avoids this for PostgreSQL's large values, and "+
+				"capture.mode.full.update.type=post_image for MongoDB's documents",
 				time.UnixMilli(m.TimestampMS).UTC().Format(time.DateTime+" MST"), t.Name),
 		})
 	}

@@ -137,6 +137,9 @@ func (c *catalog) ignores(m *kafka.Fetched) bool {
 
 // takesEventsOnly reports whether the sink needs a change with connectors.EventsOnlyHeader.
 func (c *catalog) takesEventsOnly(t *table, m *kafka.Fetched) bool {
+	if hasUnknownResult(m) {
+		return false
+	}
 	switch mark, _ := tableevent.Value(m.Headers, connectors.EventsOnlyHeader); string(mark) {
 	case connectors.EventsOnlyRead: // only late sinks of events get loads
 		isInLoad := c.Settings.Late && (t.Loaded == 0 || m.Offset < t.Loaded)
@@ -151,7 +154,12 @@ func (c *catalog) takesEventsOnly(t *table, m *kafka.Fetched) bool {
 func (c *catalog) skipsLostValues(m *kafka.Fetched) bool {
 	mark, _ := tableevent.Value(m.Headers, connectors.EventsOnlyHeader)
 	return string(mark) == connectors.EventsOnlyLost ||
-		string(mark) == connectors.EventsOnlyPartial && !c.takesPartialUpdates
+		string(mark) == connectors.EventsOnlyPartial && (!c.takesPartialUpdates || hasUnknownResult(m))
+}
+
+func hasUnknownResult(m *kafka.Fetched) bool {
+	mark, _ := tableevent.Value(m.Headers, tableevent.StaleHeader)
+	return string(mark) == tableevent.StaleUnknown
 }
 
 // asFirstLoad gives the rows of a late sink's first reload the origin load.

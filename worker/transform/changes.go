@@ -43,6 +43,8 @@ type changeRunner struct {
 	ignoresBefore bool
 	// mayRead reports whether the handler may read a column. It is nil if it may read all.
 	mayRead func(column string) bool
+	// mayDrop marks a mapping that may drop a row.
+	mayDrop bool
 	// oldRows is nil unless the handler also gets old rows.
 	oldRows *oldRowPolicy
 	// oldReaders covers the tables whose old values a later reader needs, or is nil.
@@ -69,6 +71,8 @@ type pending struct {
 	// old is nil unless the results get old values. isOld marks the further change that computes them.
 	old   *oldRow
 	isOld bool
+	// isUnknown means that the handler's answer has been discarded as a guess.
+	isUnknown bool
 }
 
 // changeCall is the work of one call. The next call reuses its memory.
@@ -356,6 +360,10 @@ func (r *changeRunner) groupKey(m *kafka.Fetched, c *change.Change) (key string,
 }
 
 func (c *changeCall) addResult(o *pipe.Outcome, m *kafka.Fetched, p pending, r *transformv1.ChangeResult) error {
+	if !p.isOld && c.decidesOnStandIns(m, p.Change, r) {
+		p.isUnknown = true
+		return c.addOutputs(o, m, p, &transformv1.ChangeResult{Action: transformv1.Action_ACTION_DROP})
+	}
 	if r.Action == transformv1.Action_ACTION_UNSPECIFIED || r.Action == transformv1.Action_ACTION_FAIL {
 		c.noteEffect(m, p, r, nil)
 	}
@@ -405,7 +413,9 @@ func (c *changeCall) addOutputs(o *pipe.Outcome, m *kafka.Fetched, p pending, r 
 			c.markRemoval(&o.Records[len(o.Records)-1], p)
 		}
 	}
-	c.noteEffect(m, p, r, stale)
+	if !p.isUnknown {
+		c.noteEffect(m, p, r, stale)
+	}
 	for _, output := range c.outputs {
 		c.dropGuesses(m, p.Change, &output.Result)
 		if err := c.checkDeletes(m, p.Change, &output.Result, output.Topic); err != nil {
@@ -449,7 +459,7 @@ func (r *changeRunner) checkDeletes(m *kafka.Fetched, from *change.Change, to *c
 
 func (c *changeCall) addOutput(o *pipe.Outcome, m *kafka.Fetched, p pending, output change.Output) (err error) {
 	to, topic := output.Result, output.Topic
-	if o.Action == pipe.Fail || !c.attachOld(p, &to, topic) {
+	if o.Action == pipe.Fail || !p.isUnknown && !c.attachOld(p, &to, topic) {
 		return nil
 	}
 	from := p.Change

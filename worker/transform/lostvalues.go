@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 )
 
 // A source can fail to look up a value that its log lacks, because the row is gone by then. A step
@@ -56,6 +57,23 @@ func standIn(c *record.Column) *change.Field {
 	default:
 	}
 	return f
+}
+
+// decidesOnStandIns reports whether a stand-in may have made a step fail an update, drop it, or let it
+// pass a filter. No retry would do better, so the update must not wait. The targets that need it
+// ask instead.
+func (r *changeRunner) decidesOnStandIns(m *kafka.Fetched, c *change.Change, result *transformv1.ChangeResult) bool {
+	if c.Op != change.Update || len(r.withLostValues(m, c)) == len(c.Row) {
+		return false
+	}
+	switch result.Action {
+	case transformv1.Action_ACTION_UNSPECIFIED:
+		return false
+	case transformv1.Action_ACTION_FAIL:
+		return !result.Retriable
+	default:
+		return r.mayDrop || len(result.Changes) == 0
+	}
 }
 
 // dropGuesses reduces the result of such a row to its key and the values that the row had.

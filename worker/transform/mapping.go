@@ -77,7 +77,7 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 			codec: codec, options: &transformv1.ChangeOptions{Deletes: v.Bool(spec.MappingDeletes) || m.UsesOp()},
 			output: outputOf(v), enableDeletes: "set " + spec.MappingDeletes + "=true (deletes=true in a source or sink)",
 			mayRead:   func(column string) bool { return e.readsAll || slices.Contains(e.used, column) },
-			isMapping: true, ignoresBefore: !m.Usage().NeedsOldValues(),
+			isMapping: true, mayDrop: m.Usage().Drops, ignoresBefore: !m.Usage().NeedsOldValues(),
 			oldRows: oldRowsOfMapping(v.String(spec.OldRows), e), oldReaders: newOldRowPolicy(v.String(spec.OldRows)),
 			places: columns.sharedPlaces(), isDeterministic: m.Usage().Stable,
 		}

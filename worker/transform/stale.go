@@ -53,6 +53,11 @@ func (c *changeCall) findStale(m *kafka.Fetched, p pending, outputs []change.Out
 // markRemoval tells the targets of events what the delete of a stale row means. Only a plain filter
 // has an event for them, and only if the row has passed it before.
 func (c *changeCall) markRemoval(made *kafka.Message, p pending) {
+	if p.isUnknown {
+		header := kafka.Header{Key: tableevent.StaleHeader, Value: []byte(tableevent.StaleUnknown)}
+		made.Headers = append(slices.Clip(made.Headers), header)
+		return
+	}
 	if !c.isMapping || c.options.Deletes {
 		markStale(made)
 		return

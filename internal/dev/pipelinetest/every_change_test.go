@@ -317,6 +317,30 @@ func TestLookUpAfterAMigration(t *testing.T) {
 	r.requireNothingMissed()
 }
 
+// The mapping fails on the stand-in for the document, and the filter would pass it.
+func TestStepWithoutLostValue(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	source := postgresDatabase(t, "REPLICATION")
+	r := tableRun{node: startNode(t), source: source, tg: newTarget(t, "postgres", source)}
+	events, url := httpInbox(t)
+	r.write("CREATE TABLE t (id int PRIMARY KEY, n int, doc jsonb, body text)",
+		"ALTER TABLE t ALTER doc SET STORAGE EXTERNAL, ALTER body SET STORAGE EXTERNAL",
+		"INSERT INTO t VALUES (1, 0, jsonb_build_object('kind', repeat('x', 3000)), repeat('secret', 500))")
+	r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: %q}], targets: [
+		{name: copy, url: %q, steps: [{mapping: 'row.with({"size": size(row.doc.kind)})'}]},
+		{name: http, url: %q, steps: [{mapping: '!row.body.contains("secret")'}]}]}`, source.url(), r.tg.url, url))
+	r.wait("copy")
+	r.write("UPDATE t SET n = 1; DELETE FROM t")
+	r.awaitStatus("copy", "could no longer read values of table public.t", "millrace pipeline missed accept")
+	r.command("missed", "accept", "copy", "--target", "http")
+	r.wait("copy")
+	awaitRows(t, r.tg.sql, "SELECT count(*) AS rows FROM t", "0")
+	if got := receivedChanges(t, events, "t", "id"); slices.Contains(got, "UPDATE 1") {
+		t.Errorf("the filter has passed a secret row: %q", got)
+	}
+}
+
 func TestFailedLookUpInOtherTargets(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()

@@ -329,6 +329,7 @@ var pipelineShards = []suite{
 			TestRecipeValidate TestRecipeNotify TestRecipeAudit TestRecipePublish TestEnumNames
 			TestTruncationsReachReceivers TestEventsOfUnpublishedTables TestEventsOfNewTables
 			TestFailedLookUpWritesNoNull TestFailedLookUpInOtherTargets TestLookUpAfterAMigration
+			TestStepWithoutLostValue
 			TestDropsReachReceivers TestPartitionsAskOnlyAfterALoss
 			TestTruncationInAllPartitions TestKeyOfSharedStep TestURLsArriveAsWritten
 			TestTraceMissingRow TestTraceUnsentMail TestTraceThroughSteps TestBusyReceivers TestQueuesDown

@@ -27,6 +27,9 @@ const (
 	// StaleHeader marks a delete that only removes a step's stale result from the copies. Nothing
 	// has deleted the row, so targets of events do not get it.
 	StaleHeader = "millrace.stale"
+	// StaleUnknown is the StaleHeader of a delete that stands for an update whose result is unknown,
+	// because the step needed a value that the source has lost. No target applies it.
+	StaleUnknown = "unknown"
 	// UnsureHeader marks a filter's delete of a row that may never have passed the filter. Its value
 	// is a column whose old value would tell.
 	UnsureHeader = "millrace.unsure"

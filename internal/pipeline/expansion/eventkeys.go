@@ -28,7 +28,7 @@ func addEventKeys(d *definition.Definition, c definition.Settings, s definition.
 	}
 	slices.Sort(tables)
 	c[connectors.EventTablesKey] = strings.Join(slices.Compact(tables), ",")
-	if len(joined) > 0 && s.HasKey(connectors.EventTablesKey+".joined") {
+	if len(joined) > 0 {
 		c[connectors.EventTablesKey+".joined"] = strings.Join(joined, ",")
 	}
 }
