@@ -65,7 +65,7 @@ CREATE FUNCTION top() RETURNS int SECURITY DEFINER RETURN (SELECT max(wage) FROM
 has_function_privilege('%[1]s', 'top()', 'EXECUTE'), has_table_privilege('%[1]s', 'kept', 'SELECT'))`, guest), "fft")
 }
 
-// The first pipeline's publication still has the old table, which loses its key for a while.
+// The first pipeline's publication still has the old table, so that must never be without a key.
 func TestReturnAfterNewKey(t *testing.T) {
 	w := newWayBack(t, "postgres", "postgres")
 	execute(t, w.source.db, "CREATE TABLE tags (a int PRIMARY KEY); INSERT INTO tags VALUES (1)")
@@ -73,8 +73,6 @@ func TestReturnAfterNewKey(t *testing.T) {
 	w.ready("p", "--reverse")
 	execute(t, w.target.db, "ALTER TABLE tags DROP CONSTRAINT tags_pkey, ADD id serial PRIMARY KEY; "+
 		"INSERT INTO tags VALUES (1)")
-	w.awaitStatus("p-back", "delete that pipeline with --clean")
-	w.move.run("delete", "p", "--clean")
 	w.node.wait("p-back")
 	w.expectSame("SELECT * FROM tags ORDER BY id")
 }

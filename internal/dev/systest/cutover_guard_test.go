@@ -15,8 +15,8 @@ func TestCutoverProtectsCopies(t *testing.T) {
 	src.exec(ctx, t, "CREATE TABLE t (id int PRIMARY KEY DEFERRABLE)", "ALTER TABLE t REPLICA IDENTITY FULL",
 		"INSERT INTO t VALUES (1)")
 	p := startProven(t, c, src.url, api.PipelineSpec{}, dst.url)
+	p.expect(0, "status", "whole transactions: public.t") // the source says so, and the cut-over stops it
 	p.expect(0, "cutover --accept *")
-	p.expect(0, "status", "whole transactions: public.t")
 	crashAndStart(ctx, t, f.Nodes[0])
 	p.expect(4, "resume", "had a cut-over")
 
