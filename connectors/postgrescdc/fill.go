@@ -115,8 +115,8 @@ func (f *filler) completeRows(ctx context.Context, s *stream, sh *shape, rows []
 	case denied && s.set.debezium && !s.snap.Reading(sh.id): // Debezium needs no SELECT, and marks such values
 		return nil
 	case denied:
-		return connectors.Retriable(fmt.Errorf("cannot read the values of table %s that the log lacks: %w; "+
-			"run GRANT SELECT ON %s TO %s", sh.id, err, sh.id.quoted(), quoteName(s.set.user)))
+		return fmt.Errorf("cannot read the values of table %s that the log lacks: %w; run GRANT SELECT ON %s TO %s",
+			sh.id, err, sh.id.quoted(), quoteName(s.set.user))
 	case err != nil:
 		return fmt.Errorf("cannot read the large values that updates of %s lack: %w", sh.id, err)
 	}

@@ -356,8 +356,9 @@ func Combine(first Outcome, parts []Outcome) Outcome {
 	case first.Action == Keep:
 		return parts[0]
 	}
-	out := Outcome{Action: Drop}
+	out := Outcome{Action: Drop, HasLostResult: first.HasLostResult}
 	for n, part := range parts {
+		out.HasLostResult = out.HasLostResult || part.HasLostResult
 		switch given := first.Records[n]; part.Action {
 		case Fail:
 			return part

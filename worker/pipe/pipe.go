@@ -68,6 +68,8 @@ type Outcome struct {
 	Skipped bool
 	// Bypassed is true if the message had no row for the user's code, and so says nothing about it.
 	Bypassed bool
+	// HasLostResult is true if a step has dropped a result with tableevent.StaleUnknown.
+	HasLostResult bool
 	// State has the writes to the keyed state, whatever the action.
 	State []keyed.Entry
 

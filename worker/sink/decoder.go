@@ -163,6 +163,9 @@ func (d *rowDecoder) readMade(r *rows, m *kafka.Fetched, o *pipe.Outcome) (stage
 	case pipe.Keep, pipe.Replace:
 		results := pipe.Made(m, o)
 		for n, x := range results {
+			if tableevent.IsUnknownResult(x.Headers) {
+				continue
+			}
 			made := *m // its place stays: sinks keep offsets by it
 			made.Key, made.Value, made.Headers, made.TimestampMS = x.Key, x.Value, x.Headers, x.TimestampMS
 			made.Draft = x.Draft

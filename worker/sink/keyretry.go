@@ -175,6 +175,7 @@ func (r *keyRetry) decode(ctx context.Context, decoded *rows, msgs []kafka.Fetch
 		}
 		outcomes[i] = *o
 	}
+	r.l.noteLostValues(ctx, msgs, outcomes)
 	r.l.decoder.decodeOutcomes(decoded, msgs, outcomes, nil)
 	if len(decoded.unread) > 0 {
 		return nil, decoded.unread[0].err

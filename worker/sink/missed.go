@@ -3,10 +3,13 @@ package sink
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/worker/pipe"
 )
 
 // noteMissed applies a table event in a sink of events. It stores a finding if the event stands for
@@ -56,17 +59,28 @@ func (l *loop) noteMissed(ctx context.Context, tp kafka.TopicPartition, m *kafka
 }
 
 // noteLostValues stores a finding for each table of which an archive or a target of events skips a
-// change. A mirror loses nothing, because the row's delete or a reload follows.
-func (l *loop) noteLostValues(ctx context.Context, msgs []kafka.Fetched) {
-	skips := l.tables.skipsLostValues
-	if l.Settings.Events {
-		skips = hasUnknownResult
-	} else if !l.tables.keepsPast {
+// change. A mirror loses nothing, because the row's delete or a reload follows. outcomes are those of
+// the sink's own steps, or nil.
+func (l *loop) noteLostValues(ctx context.Context, msgs []kafka.Fetched, outcomes []pipe.Outcome) {
+	if !l.Settings.Events && !l.tables.keepsPast {
 		return
+	}
+	isUnknown := func(x kafka.Message) bool { return tableevent.IsUnknownResult(x.Headers) }
+	skips := func(i int) bool {
+		switch m := &msgs[i]; {
+		case !tableevent.Has(m.Headers, connectors.EventsOnlyHeader):
+			return false
+		case outcomes != nil && (outcomes[i].HasLostResult || slices.ContainsFunc(outcomes[i].Records, isUnknown)):
+			return true
+		case l.Settings.Events:
+			return tableevent.IsUnknownResult(m.Headers)
+		default:
+			return l.tables.skipsLostValues(m)
+		}
 	}
 	last := map[*table]*kafka.Fetched{}
 	for i := range msgs {
-		if m := &msgs[i]; skips(m) && l.tables.selectsMessage(m) {
+		if m := &msgs[i]; skips(i) && l.tables.selectsMessage(m) {
 			if t := l.tables.tableOf(m); t != nil && t.isDescribedAt(m.Offset) {
 				last[t] = m
 			}

@@ -86,8 +86,9 @@ func (o *outbox) oldestTime() int64 {
 }
 
 // add decodes messages that have passed the steps.
-func (o *outbox) add(_ context.Context, msgs []kafka.Fetched, seams []seam, outcomes []pipe.Outcome) error {
+func (o *outbox) add(ctx context.Context, msgs []kafka.Fetched, seams []seam, outcomes []pipe.Outcome) error {
 	b := &sentBatch{msgs: slices.Clone(msgs), seams: seams}
+	o.l.noteLostValues(ctx, msgs, outcomes)
 	o.l.decoder.decodeOutcomes(&b.rows, b.msgs, outcomes, nil)
 	if n := len(b.rows.unread); n > 0 && connectors.IsRetriable(b.rows.unread[n-1].err) {
 		return b.rows.unread[n-1].err // it is not the message's fault

@@ -68,6 +68,7 @@ func (l *loop) put(ctx context.Context, in *input, first, n int) error {
 		if n == 0 {
 			continue
 		}
+		l.noteLostValues(ctx, msgs[:n], outcomes)
 		l.decoder.decodeOutcomes(&l.now, msgs[:n], outcomes, helped)
 		if err := l.passDecoded(ctx, msgs[:n], seamsOf(in.seams, first, n), &l.now, 0); err != nil {
 			return err
@@ -102,6 +103,7 @@ func (l *loop) applyToSkipped(
 
 // passOutcomes takes messages that have passed the steps to the target.
 func (l *loop) passOutcomes(ctx context.Context, msgs []kafka.Fetched, seams []seam, outcomes []pipe.Outcome) error {
+	l.noteLostValues(ctx, msgs, outcomes)
 	l.decoder.decodeOutcomes(&l.now, msgs, outcomes, nil)
 	return l.passDecoded(ctx, msgs, seams, &l.now, 0)
 }
@@ -129,7 +131,7 @@ func oldestTime(msgs []kafka.Fetched) int64 {
 
 // passRows is pass, and also writes the records before one that ends the task.
 func (l *loop) passRows(ctx context.Context, msgs []kafka.Fetched, r *rows, first int) error {
-	l.noteLostValues(ctx, msgs)
+	l.noteLostValues(ctx, msgs, nil)
 	err := l.pass(ctx, msgs, r, first)
 	// Whoever skips a record that ends the task goes on behind it, so what is before it must have been done.
 	_, stages := l.task.(connectors.Stager)

@@ -137,7 +137,7 @@ func (c *catalog) ignores(m *kafka.Fetched) bool {
 
 // takesEventsOnly reports whether the sink needs a change with connectors.EventsOnlyHeader.
 func (c *catalog) takesEventsOnly(t *table, m *kafka.Fetched) bool {
-	if hasUnknownResult(m) {
+	if tableevent.IsUnknownResult(m.Headers) {
 		return false
 	}
 	switch mark, _ := tableevent.Value(m.Headers, connectors.EventsOnlyHeader); string(mark) {
@@ -154,12 +154,7 @@ func (c *catalog) takesEventsOnly(t *table, m *kafka.Fetched) bool {
 func (c *catalog) skipsLostValues(m *kafka.Fetched) bool {
 	mark, _ := tableevent.Value(m.Headers, connectors.EventsOnlyHeader)
 	return string(mark) == connectors.EventsOnlyLost ||
-		string(mark) == connectors.EventsOnlyPartial && (!c.takesPartialUpdates || hasUnknownResult(m))
-}
-
-func hasUnknownResult(m *kafka.Fetched) bool {
-	mark, _ := tableevent.Value(m.Headers, tableevent.StaleHeader)
-	return string(mark) == tableevent.StaleUnknown
+		string(mark) == connectors.EventsOnlyPartial && (!c.takesPartialUpdates || tableevent.IsUnknownResult(m.Headers))
 }
 
 // asFirstLoad gives the rows of a late sink's first reload the origin load.

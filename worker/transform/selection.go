@@ -70,6 +70,7 @@ func (s *selection) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outco
 			o.Action = pipe.Keep
 		case !s.wantsOrigin(m):
 		case tableevent.IsNoEvent(m.Headers, s.origins):
+			o.HasLostResult = tableevent.IsUnknownResult(m.Headers)
 		case tableevent.Has(m.Headers, tableevent.OwnMessageHeader):
 			*o = s.selectOwn(ctx, m)
 			o.MessageKey = m.Key

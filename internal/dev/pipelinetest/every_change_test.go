@@ -310,8 +310,9 @@ func TestLookUpAfterAMigration(t *testing.T) {
 	requireChanges(t, "the endpoint", receivedChanges(t, events, "t", "id"), "UPDATE 1", "DELETE 2", "INSERT 20")
 
 	r.write("UPDATE t SET n = 3 WHERE id = 1; REVOKE SELECT ON t FROM CURRENT_USER")
-	r.awaitStatus("copy", "cannot read the values of table public.t", "GRANT SELECT")
+	r.awaitStatus("copy", "copy: failed", "GRANT SELECT", "pipeline resume copy")
 	r.write("GRANT SELECT ON t TO CURRENT_USER")
+	r.command("resume", "copy")
 	r.await("the update", func() bool { return len(receivedChanges(t, events, "t", "note")) == 4 })
 	requireChanges(t, "the endpoint", receivedChanges(t, events, "t", "note")[3:], "UPDATE "+strings.Repeat("x", 3000))
 	r.requireNothingMissed()
@@ -324,16 +325,19 @@ func TestStepWithoutLostValue(t *testing.T) {
 	source := postgresDatabase(t, "REPLICATION")
 	r := tableRun{node: startNode(t), source: source, tg: newTarget(t, "postgres", source)}
 	events, url := httpInbox(t)
+	kept := newTarget(t, "postgres", source)
+	const sized = `{mapping: 'row.with({"size": size(row.doc.kind)})'}`
 	r.write("CREATE TABLE t (id int PRIMARY KEY, n int, doc jsonb, body text)",
 		"ALTER TABLE t ALTER doc SET STORAGE EXTERNAL, ALTER body SET STORAGE EXTERNAL",
 		"INSERT INTO t VALUES (1, 0, jsonb_build_object('kind', repeat('x', 3000)), repeat('secret', 500))")
 	r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: %q}], targets: [
-		{name: copy, url: %q, steps: [{mapping: 'row.with({"size": size(row.doc.kind)})'}]},
-		{name: http, url: %q, steps: [{mapping: '!row.body.contains("secret")'}]}]}`, source.url(), r.tg.url, url))
+		{name: copy, url: %q, steps: [%s]}, {name: kept, url: %q, shape: soft-delete, steps: [%[3]s]},
+		{name: http, url: %[5]q, steps: [{mapping: '!row.body.contains("secret")'}]}]}`,
+		source.url(), r.tg.url, sized, kept.url, url))
 	r.wait("copy")
 	r.write("UPDATE t SET n = 1; DELETE FROM t")
-	r.awaitStatus("copy", "could no longer read values of table public.t", "millrace pipeline missed accept")
-	r.command("missed", "accept", "copy", "--target", "http")
+	r.awaitStatus("copy", "could no longer read values of table public.t", "http: degraded", "kept: degraded")
+	r.command("missed", "accept", "copy")
 	r.wait("copy")
 	awaitRows(t, r.tg.sql, "SELECT count(*) AS rows FROM t", "0")
 	if got := receivedChanges(t, events, "t", "id"); slices.Contains(got, "UPDATE 1") {

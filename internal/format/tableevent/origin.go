@@ -55,6 +55,12 @@ func IsNoEvent(headers []kafka.Header, origins []string) bool {
 	return Has(headers, StaleHeader) || Has(headers, UnsureHeader) && !KeepsRows(origins)
 }
 
+// IsUnknownResult reports whether a step's delete has the mark StaleUnknown.
+func IsUnknownResult(headers []kafka.Header) bool {
+	mark, _ := Value(headers, StaleHeader)
+	return string(mark) == StaleUnknown
+}
+
 // OriginOf returns the origin of the row in a message with these headers.
 func OriginOf(headers []kafka.Header) string {
 	switch derived, isDerived := Value(headers, OriginHeader); {
