@@ -80,7 +80,9 @@ func (f *tableFindings) set(
 			found.Action = connectors.ActionReload
 		}
 	}
-	if e.Kind == connectors.TableReloadEnded || e.Kind == connectors.TableDropped {
+	// The reload for the lost values themselves can end before the leader has seen the finding.
+	isReloaded := e.Kind == connectors.TableReloadEnded && e.Cause != connectors.CauseLostValues
+	if isReloaded || e.Kind == connectors.TableDropped {
 		f.store(ctx, partitionNote(tp)+e.Name+lostValuesNote, nil) // a pipeline's question stays
 	}
 	switch e.Kind {
