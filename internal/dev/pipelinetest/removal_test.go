@@ -55,7 +55,8 @@ func TestRemovalFreesTheSource(t *testing.T) {
 		t.Errorf("doctor must name only the slot %s:\n%s", abandoned, out)
 	}
 
-	create(name("c"), "") // it takes the slot over
+	output(t, n.pipeline("resume", name("d"))) // its deletion first reads the slot to its end
+	create(name("c"), "")                      // it takes the slot over
 	dir := t.TempDir()
 	check(t, os.WriteFile(filepath.Join(dir, "c.yaml"), []byte(file(name("c"), "")), 0o600))
 	output(t, n.command("apply", "--prune", "-f", dir))
