@@ -56,9 +56,6 @@ func (tr *tableTracker) noteStatement(q *statement, changes []tableChange, parse
 		if renamed {
 			tr.epochs[c.old]++
 			tr.noteGone(c.old)
-			if tr.set.TableEvents && !c.swap && tr.set.filter.table(c.old) {
-				tr.dropped.addRename(c.old, c.id)
-			}
 		}
 		switch {
 		case !tr.set.filter.table(c.id):
@@ -135,10 +132,9 @@ func (tr *tableTracker) noteGone(id tableID) {
 
 // noteRenamed handles a captured table that had another name.
 func (tr *tableTracker) noteRenamed(c *tableChange) {
-	isBack := tr.dropped.wasRenamedTo(c.id, c.old)
 	replaces := tr.dropped.take(c.id)
 	tr.listed[c.id] = true
-	isUnseen := c.rebuilt || !c.swap && (!tr.set.filter.table(c.old) || replaces && !isBack)
+	isUnseen := c.rebuilt || !c.swap && !tr.set.filter.table(c.old)
 	if tr.set.TableEvents && isUnseen && !setAside(c.old.name, c.id.name) { // targets of events must learn of its rows
 		tr.snap.Leftovers(c.id, "has got the rows of table "+c.old.String())
 	}

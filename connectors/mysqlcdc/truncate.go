@@ -29,19 +29,6 @@ func (d *droppedTables) add(id tableID) {
 	*d = (*d)[max(0, len(*d)-droppedTablesMax*len(entry)):]
 }
 
-// addRename follows add, and notes the table's new name.
-func (d *droppedTables) addRename(from, to tableID) { d.add(renameID(from, to)) }
-
-// wasRenamedTo reports whether the last table with a name has left it by a certain rename.
-func (d *droppedTables) wasRenamedTo(from, to tableID) bool {
-	return strings.Contains(string(*d), droppedEntry(from)+droppedEntry(renameID(from, to)))
-}
-
-// renameID returns a name that no table can have.
-func renameID(from, to tableID) tableID {
-	return tableID{db: from.quoted() + "\x00", name: to.quoted()}
-}
-
 // take removes a name, and reports whether it was there.
 func (d *droppedTables) take(id tableID) bool {
 	before, after, found := strings.Cut(string(*d), droppedEntry(id))

@@ -28,12 +28,11 @@ func (s *stream) judgeDrops(changes []tableChange, v *survey) {
 		_, exists := v.info.names[c.old.OID]
 		name, isDescribed := described[handleOf(c.old.OID)]
 		isDropped := !c.old.Gone && !exists && (!isDescribed || name == c.id)
-		isEmptied := isDropped || c.old.Truncated
 		switch {
 		case c.kind == tableDropped:
 			c.truncated = isDropped
-		case c.now.OID == c.old.OID:
-		case isEmptied && !c.renamed && (s.known.isNew(c.now.OID) || s.known.logged(c.now)):
+		case c.now.OID == c.old.OID, c.renamed:
+		case (isDropped || c.old.Truncated) && (s.known.isNew(c.now.OID) || s.known.logged(c.now)):
 			c.truncated, c.cause = true, connectors.CauseCreatedAgain
 			s.known.watch(c.now.OID).IsRecreated = true
 		default: // the drop of the earlier table withdraws the cause

@@ -2,6 +2,7 @@ package pipelinetest
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -29,7 +30,7 @@ func TestDropsReachReceivers(t *testing.T) {
 				r.write("CREATE TABLE "+table+" (n int PRIMARY KEY)",
 					fmt.Sprintf("INSERT INTO %s VALUES (%d)", table, n))
 			}
-			for _, table := range []string{"gone", "later", "again", "renamed", "swapped", "staged", "live", "fresh"} {
+			for table := range strings.FieldsSeq("gone later again renamed swapped staged live fresh a b") {
 				create(table, 1)
 			}
 			if kind == "all tables" {
@@ -69,6 +70,12 @@ func TestDropsReachReceivers(t *testing.T) {
 			}
 			r.write("DROP TABLE live", "ALTER TABLE fresh RENAME TO live")
 			acceptSwap("live")
+			if source.isPostgres() {
+				r.write("ALTER TABLE a RENAME TO a_old; ALTER TABLE b RENAME TO a")
+			} else {
+				r.write("RENAME TABLE a TO a_old, b TO a")
+			}
+			acceptSwap("a")
 			r.Kill() // the next task knows the table only from its notes
 			r.write("DROP TABLE gone",
 				"ALTER TABLE swapped RENAME TO old", "ALTER TABLE staged RENAME TO swapped", "DROP TABLE old",

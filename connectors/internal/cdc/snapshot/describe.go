@@ -195,6 +195,11 @@ func (n *tableDescriber[K, P]) claimName(id K, d *Description) (e *entry, cause 
 	if e != nil {
 		n.at.Events.terms.rename(e.table(), id.String())
 	}
+	// Receivers know the rows of a renamed table under its earlier name, so targets of events must
+	// ask. An earlier mark would not do, because the release of a name withdraws it.
+	if e != nil && a.Options.Shape.Stream && a.succeedsAnother(e, id.String()) {
+		n.stale.Leftovers(id, "was replaced by another table")
+	}
 	switch {
 	case e == nil && a.told.byHandle[missingPrefix+d.Handle] != nil:
 		e = a.told.add(d.Handle)

@@ -48,6 +48,8 @@ type entry struct {
 	Former *entry `json:"former,omitempty"`
 	// LastNames are the columns of a vacant name. Such an entry is Missing, and has no table.
 	LastNames []string `json:"last_names,omitempty"`
+	// LastID is the ID of the table that has had the vacant name.
+	LastID string `json:"last_id,omitempty"`
 	// Truncated means that the targets of events have got a truncation for the vacant name.
 	Truncated bool `json:"truncated,omitempty"`
 	// Shape is that of the last description in a stream. A drop needs it for its sample row.

@@ -79,7 +79,7 @@ func (a *announcer[K]) vacate(e *entry) {
 	name, d := e.table(), a.told
 	a.occupy(name)
 	vacant := d.add(vacantPrefix + name)
-	vacant.Missing, vacant.LastNames = true, columnNames(e.Definition.Columns)
+	vacant.Missing, vacant.LastNames, vacant.LastID = true, columnNames(e.Definition.Columns), e.Definition.ID
 	d.changed(vacant)
 	if !a.first.lacks(name) {
 		return
@@ -88,6 +88,12 @@ func (a *announcer[K]) vacate(e *entry) {
 	if len(a.vacancies) > vacantMax {
 		a.occupy(a.vacancies[0])
 	}
+}
+
+// succeedsAnother reports whether a vacant name has last belonged to another table than e.
+func (a *announcer[K]) succeedsAnother(e *entry, name string) bool {
+	vacant := a.told.byHandle[vacantPrefix+name]
+	return vacant != nil && vacant.LastID != "" && vacant.LastID != e.Definition.ID
 }
 
 // occupy forgets that a name is vacant, and returns its last columns, if they are known.
