@@ -220,6 +220,24 @@ func TestEditsReadTheLogFirst(t *testing.T) {
 	requireTexts(t, "the removed source", takeChanges(t, hook, &taken), "b INSERT 1")
 }
 
+// No successor would continue at the binlog position of a deleted pipeline.
+func TestDeletionReadsTheBinlog(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	source, target, n := sourceServer(t, "mariadb")(t), postgresDatabase(t, ""), startNode(t)
+	execute(t, source.db, "CREATE TABLE a (id int PRIMARY KEY)")
+	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], targets: [{url: %q, shape: history}]}`,
+		source.url(), target.url()))
+	n.wait("p")
+	output(t, n.pipeline("pause", "p"))
+	n.awaitStatus("p", "p: paused")
+	execute(t, source.db, "INSERT INTO a VALUES (1)")
+	n.prints("is paused (millrace pipeline resume p starts it)", "delete", "p")
+	output(t, n.pipeline("resume", "p"))
+	output(t, n.pipeline("delete", "p"))
+	requireResult(t, target, "SELECT id FROM a", "1")
+}
+
 // During an outage, a table can reload, but the pipeline cannot go without the waiting changes.
 func TestRequestsDuringAnOutage(t *testing.T) {
 	testkit.Integration(t, "database servers")

@@ -341,7 +341,7 @@ var pipelineShards = []suite{
 			TestRemovalFreesTheSource TestRestoredSourceKeepsTheBacklog
 			TestWebhookWaitsAtItsLimit TestReloadPassesAWaitingSource TestOnlyMillraceTrimsItsTopics
 			TestSourceWaitsForUnlimitedRetention TestRemovalsDeliverFirst TestRequestsDuringAnOutage
-			TestEditsReadTheLogFirst`},
+			TestEditsReadTheLogFirst TestDeletionReadsTheBinlog`},
 	},
 	{
 		name: "edits", subject: "edits, reloads and replays beside targets of events",

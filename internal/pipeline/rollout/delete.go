@@ -78,13 +78,15 @@ func deletionOf(p *stored.Pipeline, discardsWaiting bool) ending {
 	return ending{old: p, refuses: func(revision.Cut) bool { return !discardsWaiting }, refusal: refusal}
 }
 
-// checkDeletion runs before a deletion stops anything. Most sources keep their unread changes. Those
-// in a slot, or in the topic of a carrier, go with the pipeline.
+// checkDeletion runs before a deletion stops anything. Unread changes go with the pipeline, unless
+// the user keeps its slot for a successor.
 func (s *Runner) checkDeletion(ctx context.Context, p *stored.Pipeline, r Removal, cuts []revision.Cut) error {
 	unread := slices.DeleteFunc(slices.Clone(cuts), func(cut revision.Cut) bool {
 		_, hasSlot := keeperOf(cut.Source())
-		losesLog := hasSlot && !r.KeepsSlots && !p.CutOver || definition.IsCarrier(p.Spec)
-		return !losesLog || !cut.Sink().AsTarget().Events
+		if definition.IsCarrier(p.Spec) {
+			return !cut.Sink().AsTarget().Events
+		}
+		return hasSlot && r.KeepsSlots || !needsLog(p, cut)
 	})
 	e := deletionOf(p, r.DiscardsWaiting)
 	if err := s.drainer.readLogs(ctx, e, unread); err != nil {

@@ -23,15 +23,20 @@ import (
 // the source write them to Kafka. The proof is a token in the source's own topic, so it needs no
 // running target.
 
+// needsLog reports whether the target of a cut needs the rest of its source's log before that source
+// ends. A mirror ends with an earlier state of the source, and a queue or folder keeps its records.
+func needsLog(p *stored.Pipeline, cut revision.Cut) bool {
+	return !p.CutOver && !cut.IsMirror && !cut.Source().AsSource().Records
+}
+
 // losesUnread reports whether a change would lose what the source of a cut has not read yet.
 func (s drainer) losesUnread(c *revision.Change, cut revision.Cut) bool {
 	source := cut.Source()
 	switch {
 	case !cut.IsPartial && (cut.IsBroken || c.Broken[source.Part]): // the edit is the remedy
 		return false
-	case c.RemovesSource(source): // as in a deletion
-		_, hasSlot := keeperOf(source)
-		return hasSlot && !c.Old.CutOver && cut.Sink().AsTarget().Events
+	case c.RemovesSource(source):
+		return needsLog(c.Old, cut)
 	case cut.Removes == nil:
 		return false
 	}
@@ -67,7 +72,7 @@ func (s drainer) readLogs(ctx context.Context, e ending, cuts []revision.Cut) er
 // completes the sentence "The source …".
 func (s drainer) readLog(ctx context.Context, p *stored.Pipeline, source stored.Member) (obstacle string) {
 	if source.State == stored.Paused {
-		return "is paused"
+		return "is paused (" + shell.Command("millrace pipeline resume", p.Spec.Name) + " starts it)"
 	}
 	search := tokenSearch{topic: source.Topic(), token: s.live.TokenAbove(s.live.Observe(p)), next: -1}
 	for signalled := (time.Time{}); ; {
