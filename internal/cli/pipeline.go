@@ -181,7 +181,7 @@ func pipelineTableCommand(c *client) *cobra.Command {
 	cmd := &cobra.Command{Use: "table", Short: "Add, remove, pause, resume, reload or approve one table"}
 	for _, action := range []struct{ short, result string }{
 		{"Add a table to a pipeline, and load it", "added"},
-		{"Remove a table from all targets of a pipeline; its copies stay", "removed; its copy stays"},
+		{"Remove a table from all targets of a pipeline; its copies stay", "removed; any copies stay"},
 		{"Pause the copies of a table; their changes wait in Kafka, and targets of events continue", "paused in all copies"},
 		{"Resume a paused table", "resumed"},
 		{"Reload a table; readers see a complete table meanwhile", "is reloading"},

@@ -29,8 +29,11 @@ func (c *client) examineConnectors(ctx context.Context) (list []codedFinding) {
 		message := fmt.Sprintf("Cannot read the states of the connectors: %v", err)
 		return []codedFinding{{finding{minor, "connectors", message, "Try again."}, connectors.CodeCheckFailed}}
 	}
+	list, inPipeline := c.examineMissedChanges(ctx)
 	for _, p := range problems {
-		list = append(list, codedFinding{finding{p.Severity, "connector " + p.Connector, p.Message, p.Fix}, p.Code})
+		if p.Code != connectors.CodeChangesMissed || !inPipeline[p.Connector] {
+			list = append(list, codedFinding{finding{p.Severity, "connector " + p.Connector, p.Message, p.Fix}, p.Code})
+		}
 	}
 	// A task forgets its count of rejected records when it restarts, but their dead letters stay.
 	queues, _ := c.api().DeadLetters(ctx) // examineBrokers reports brokers that do not answer
@@ -44,6 +47,33 @@ func (c *client) examineConnectors(ctx context.Context) (list []codedFinding) {
 		}
 	}
 	return list
+}
+
+// examineMissedChanges returns the open questions about missed changes, and the connectors of all
+// pipelines. A sink keeps reporting a loss, because only its pipeline knows the answer.
+func (c *client) examineMissedChanges(ctx context.Context) (list []codedFinding, inPipeline map[string]bool) {
+	all, err := c.api().Pipelines(ctx)
+	if err != nil { // the sinks' own reports then stay
+		return nil, nil
+	}
+	inPipeline = map[string]bool{}
+	for _, summary := range all.Pipelines {
+		name, status := summary.Pipeline.Spec.Name, &api.PipelineStatus{}
+		if summary.Problems > 0 {
+			if status, err = c.api().PipelineStatus(ctx, name); err != nil {
+				continue
+			}
+		}
+		for _, member := range summary.Pipeline.Connectors {
+			inPipeline[member.Name] = true
+		}
+		for _, p := range status.Problems {
+			if code := connectors.Code(p.Code); code == connectors.CodeChangesMissed {
+				list = append(list, codedFinding{finding{minor, "pipeline " + name, p.Message, p.Fix}, code})
+			}
+		}
+	}
+	return list, inPipeline
 }
 
 // showDataProblems prints why the output of running tasks is incomplete. It removes the findings

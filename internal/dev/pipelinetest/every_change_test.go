@@ -337,8 +337,18 @@ func TestStepWithoutLostValue(t *testing.T) {
 	r.wait("copy")
 	r.write("UPDATE t SET n = 1; DELETE FROM t")
 	r.awaitStatus("copy", "could no longer read values of table public.t", "http: degraded", "kept: degraded")
+	doctorAsks := func() bool {
+		out, _ := r.node.command("doctor").CombinedOutput() // it exits with 1 for a warning
+		return strings.Contains(string(out), "[changes-missed]")
+	}
+	if !doctorAsks() {
+		t.Error("doctor does not name the question")
+	}
 	r.command("missed", "accept", "copy")
 	r.wait("copy")
+	if doctorAsks() {
+		t.Error("doctor names the question after its answer")
+	}
 	awaitRows(t, r.tg.sql, "SELECT count(*) AS rows FROM t", "0")
 	if got := receivedChanges(t, events, "t", "id"); slices.Contains(got, "UPDATE 1") {
 		t.Errorf("the filter has passed a secret row: %q", got)
