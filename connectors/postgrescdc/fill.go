@@ -134,19 +134,27 @@ func (f *filler) completeRows(ctx context.Context, s *stream, sh *shape, rows []
 // giveUp handles the rows of a table that has changed before their look-up. These rows still exist,
 // so no later change completes their copies, and the table is read again.
 func (f *filler) giveUp(s *stream, sh *shape, rows []lack, gone map[int]bool) {
+	const cause = "has changed before Millrace could read values that the log lacks"
 	hasCreate := slices.ContainsFunc(rows, func(l lack) bool { return l.create })
 	switch {
 	case s.set.marksLostValues(): // targets of events still get the changes
 		takeFromBatch(s.batch.Records, rows)
 		f.markLost(s, rows) // first, because the reload would keep all copies from applying them
 		s.snap.Reload(sh.id, connectors.CauseLostValues)
-	case s.set.TableEvents && s.set.ReadsNew(), hasCreate && !s.set.debezium:
-		s.snap.Reload(sh.id, "has changed before Millrace could read values that the log lacks")
-		for _, l := range rows {
-			gone[l.record] = true
-		}
-	default: // a sink keeps the values that an update lacks, or refuses the update
+		return
+	case s.set.TableEvents && s.set.ReadsNew():
+		s.snap.Reload(sh.id, cause)
+	case !hasCreate || s.set.debezium: // a sink keeps the values that an update lacks, or refuses the update
 		s.snap.MissedValues(sh.id)
+		return
+	case s.set.ReadsNew() || s.snap.Reading(sh.id):
+		s.epochs[sh.id]++
+		s.snap.Reread(sh.id, cause)
+	default:
+		s.snap.Unread(sh.id, cause+", and "+keyNewTables+" or "+keySnapshotMode+" forbids a snapshot")
+	}
+	for _, l := range rows {
+		gone[l.record] = true
 	}
 }
 
