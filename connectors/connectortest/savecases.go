@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
@@ -384,7 +385,10 @@ func savesNothingCase(r *eventRun) {
 // keepsKeysCase keeps two rows, which then outlast a migration, and hide no other difference.
 func keepsKeysCase(r *eventRun) {
 	t := r.createInPipeline(twoColumns, cells(1, 10), cells(2, 20), cells(3, 30), cells(4, 40))
+	name, compared := "shop."+r.prefix+"t", time.Now().UnixMilli()
 	r.request(guard.Request{Keep: t.rowsWithKeys(1, 2, 5)})
+	// A comparison from before the keeping must not end it.
+	r.request(guard.Request{Release: []string{name}, ReleaseAsOf: map[string]int64{name: compared}})
 	t.by(guard.Mark{Incident: "repair"}, func() {
 		t.put(1, 11)
 		t.remove(2)
@@ -400,7 +404,7 @@ func keepsKeysCase(r *eventRun) {
 	t.by(guard.Mark{Incident: "repair"}, func() { t.put(1, 13) })
 	r.expect("t", "val", "13", "20", "31", "50")
 	r.request(guard.Request{Discard: []string{r.expectSaved("val", "12").Name}})
-	r.request(guard.Request{Release: []string{"shop." + r.prefix + "t"}})
+	r.request(guard.Request{Release: []string{name}})
 	t.by(guard.Mark{Incident: "repair"}, func() { t.remove(2) })
 	r.expectSaved("val", "20")
 }

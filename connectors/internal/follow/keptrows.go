@@ -30,6 +30,10 @@ func (g *gate) setKeeps(ctx context.Context, table string, keeps bool) error {
 		if err := g.pointToKept(ctx, table); err != nil {
 			return err
 		}
+		g.f.afterCommit(func(context.Context) error { // no earlier comparison can have seen the rows
+			g.keptUnixMS[table] = time.Now().UnixMilli()
+			return nil
+		})
 	}
 	for _, s := range g.f.StatesOf(table) {
 		if s.Continuity.Keeps == keeps {

@@ -90,6 +90,9 @@ type Request struct {
 	Discard []string `json:"discard,omitempty"`
 	// Release ends the keeping of rows in the copies of these source tables.
 	Release []string `json:"release,omitempty"`
+	// ReleaseAsOf has, for such a table, the start of the comparison that has found no kept rows, in
+	// Unix milliseconds. If rows have been kept since, all stay kept.
+	ReleaseAsOf map[string]int64 `json:"release_as_of,omitempty"`
 	// Keep notes these rows as kept.
 	Keep *Rows `json:"keep,omitempty"`
 	// Remove saves and deletes these rows. Mark is that of their repair.

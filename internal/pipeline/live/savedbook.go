@@ -82,14 +82,15 @@ type SavedBook struct {
 	// memory is nil after the pipeline's deletion.
 	memory  Memory
 	entries map[string]SavedEntry
-	// released has the copies whose kept rows no longer differ, until their sinks know that.
-	released map[control.ID]bool
+	// released has the copies whose kept rows no longer differ, until their sinks know that. The
+	// values are those of guard.Request.ReleaseAsOf.
+	released map[control.ID]int64
 }
 
 func newSavedBook(pipeline string, memory Memory) *SavedBook {
 	b := &SavedBook{
 		prefix: SavedPrefix + pipeline + "/", memory: memory, entries: map[string]SavedEntry{},
-		released: map[control.ID]bool{},
+		released: map[control.ID]int64{},
 	}
 	for _, value := range memory.Restored(b.prefix) {
 		var e SavedEntry
@@ -192,22 +193,23 @@ func (b *SavedBook) Follow(sink stored.Member, tables []guard.SavedTable, isComp
 	b.Remove(func(e SavedEntry) bool { return isComplete && e.Sink == sink.Name && !reported[e.Name] })
 }
 
-// NoteReleased records that the kept rows of a copy no longer differ.
-func (b *SavedBook) NoteReleased(id control.ID) {
+// NoteReleased records that the kept rows of a copy no longer differed at a time.
+func (b *SavedBook) NoteReleased(id control.ID, asOf time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.released[id] = true
+	b.released[id] = asOf.UnixMilli()
 }
 
-// TakeReleased returns the tables that NoteReleased has got for a target.
-func (b *SavedBook) TakeReleased(target string) (tables []string) {
+// TakeReleased returns the request for the tables that NoteReleased has got for a target.
+func (b *SavedBook) TakeReleased(target string) guard.Request {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for id := range b.released {
+	request := guard.Request{ReleaseAsOf: map[string]int64{}}
+	for id, asOf := range b.released {
 		if id.Target == target {
-			tables = append(tables, id.Table)
+			request.Release, request.ReleaseAsOf[id.Table] = append(request.Release, id.Table), asOf
 			delete(b.released, id)
 		}
 	}
-	return tables
+	return request
 }

@@ -228,7 +228,7 @@ func (k *savedKeeper) handOver(ctx context.Context, o status.Observation, sink s
 // discardDue has a sink drop the tables that have expired or are masked. Those of a copy with an
 // open question do not expire, and those that a running reload relies on stay.
 func (k *savedKeeper) discardDue(ctx context.Context, o status.Observation, sink stored.Member) {
-	request := guard.Request{Release: k.saved.TakeReleased(sink.Part)}
+	request := k.saved.TakeReleased(sink.Part)
 	asks := func(c control.Copy) bool { return c.Phase == control.NeedsConfirmation }
 	for _, e := range k.saved.List() {
 		expires := e.Expires(o.Pipeline)
@@ -276,7 +276,11 @@ func (w *watcher) noteSavedRows(changes []control.Transition) {
 	for _, t := range changes {
 		before, after := t.Before, t.After
 		if before.Kept.Keys && !after.Kept.Keys && after.Phase != control.Gone {
-			w.saved.NoteReleased(t.ID)
+			asOf := time.Now()
+			if t.Outcome != nil && t.Outcome.Began.UnixMilli() > 0 {
+				asOf = t.Outcome.Began
+			}
+			w.saved.NoteReleased(t.ID, asOf)
 		}
 		if after.Loads.ReloadedUnixMS <= before.Loads.ReloadedUnixMS {
 			continue
