@@ -50,8 +50,6 @@ type gate struct {
 	listing   []*State
 	// hasKept caches whether a copy has a table of kept rows.
 	hasKept map[string]bool
-	// keptUnixMS has the time at which this task has last added kept rows to a copy.
-	keptUnixMS map[string]int64
 	// positions are those of the running request.
 	positions map[string]guard.Position
 }
@@ -62,10 +60,7 @@ func newGate(f *Follower) *gate {
 	if !ok || f.owners.claimant.Pipeline == "" {
 		return nil
 	}
-	return &gate{
-		f: f, archive: archive, saved: newSavedTables(f, archive), hasKept: map[string]bool{},
-		keptUnixMS: map[string]int64{},
-	}
+	return &gate{f: f, archive: archive, saved: newSavedTables(f, archive), hasKept: map[string]bool{}}
 }
 
 // forget discards all that the gate has derived from the states. g may be nil.

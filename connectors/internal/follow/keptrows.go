@@ -30,10 +30,8 @@ func (g *gate) setKeeps(ctx context.Context, table string, keeps bool) error {
 		if err := g.pointToKept(ctx, table); err != nil {
 			return err
 		}
-		g.f.afterCommit(func(context.Context) error { // no earlier comparison can have seen the rows
-			g.keptUnixMS[table] = time.Now().UnixMilli()
-			return nil
-		})
+		// No comparison that has begun before the commit can see the rows.
+		g.f.afterCommit(func(ctx context.Context) error { return g.pointToKept(ctx, table) })
 	}
 	for _, s := range g.f.StatesOf(table) {
 		if s.Continuity.Keeps == keeps {
@@ -48,21 +46,33 @@ func (g *gate) setKeeps(ctx context.Context, table string, keeps bool) error {
 	return nil
 }
 
-// pointToKept notes a guard.KeptPointer. A check of the saved tables removes it when the keeping
-// has ended.
+// pointToKept notes a guard.KeptPointer with the present time. A check of the saved tables removes it
+// when the keeping has ended.
 func (g *gate) pointToKept(ctx context.Context, table string) error {
 	sources := g.f.sourcesOf(table)
 	if err := g.saved.load(ctx); err != nil {
 		return err
 	}
-	if len(sources) == 0 || slices.ContainsFunc(g.saved.of(table), isPointer) {
+	if len(sources) == 0 {
 		return nil
 	}
 	pointer := guard.SavedTable{
 		Name: g.f.workKeys(table, "pointer "+g.f.tc.Connector).Table, Copy: table, Table: sources[0],
-		Kind: guard.KeptPointer, BeganUnixMS: time.Now().UnixMilli(), Whole: true,
+		Kind: guard.KeptPointer, Whole: true,
 	}
+	notes := g.saved.of(table)
+	if at := slices.IndexFunc(notes, isPointer); at >= 0 {
+		pointer = notes[at]
+	}
+	pointer.BeganUnixMS = time.Now().UnixMilli()
 	return g.saved.store(ctx, pointer, true)
+}
+
+// hasKeptSince reports whether a copy has got further kept rows since a time in Unix milliseconds.
+func (g *gate) hasKeptSince(table string, unixMS int64) bool {
+	return slices.ContainsFunc(g.saved.of(table), func(note guard.SavedTable) bool {
+		return isPointer(note) && note.BeganUnixMS >= unixMS
+	})
 }
 
 func isPointer(table guard.SavedTable) bool { return table.Kind == guard.KeptPointer && !table.Gone }

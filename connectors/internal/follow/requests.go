@@ -65,7 +65,7 @@ func (g *gate) serve(ctx context.Context, r guard.Request) error {
 		// Rows return by an undo or after a move, also while a comparison runs. Without their keys,
 		// the next repair would remove them.
 		asOf, isCompared := r.ReleaseAsOf[s.Name]
-		isOutdated := isCompared && asOf <= g.keptUnixMS[s.Target]
+		isOutdated := isCompared && g.hasKeptSince(s.Target, asOf)
 		if s.Target != "" && slices.Contains(r.Release, s.Name) && !isOutdated {
 			if err := g.release(ctx, s.Target); err != nil {
 				return fmt.Errorf("cannot end the keeping of rows in %s: %w", s.Target, err)
