@@ -455,7 +455,12 @@ func TestTableEventsInClickHouse(t *testing.T) {
 		t.Errorf("the old rows have the sum %v in the new column, want 14", got)
 	}
 	from.run(t, "TRUNCATE t")
-	statusSays(t, cluster, "copy", "may keep rows", true)
+	testkit.Eventually(t, 45*time.Second, "the truncation", func() error {
+		if rows := house.Query(t, "SELECT id FROM t FINAL"); len(rows) > 0 {
+			return fmt.Errorf("the copy still has %v", rows)
+		}
+		return nil
+	})
 }
 
 // TestTableEventsWaitForSuspendedRows checks that an event stores no offset behind rows that the sink holds back.
