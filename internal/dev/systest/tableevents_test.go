@@ -456,7 +456,7 @@ func TestTableEventsInClickHouse(t *testing.T) {
 	}
 	from.run(t, "TRUNCATE t")
 	testkit.Eventually(t, 45*time.Second, "the truncation", func() error {
-		if rows := house.Query(t, "SELECT id FROM t FINAL"); len(rows) > 0 {
+		if rows := house.Query(t, "SELECT id FROM t FINAL WHERE _deleted = 0"); len(rows) > 0 {
 			return fmt.Errorf("the copy still has %v", rows)
 		}
 		return nil
