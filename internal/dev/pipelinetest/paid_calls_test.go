@@ -127,9 +127,9 @@ func TestQueuedChangesArrive(t *testing.T) {
 	if out := string(output(t, n.pipeline("suspended", "list", "p"))); !strings.Contains(out, "nothing has failed") {
 		t.Errorf("the list of parked rows is:\n%s", out)
 	}
+	service.delayMS.Store(30) // a reload waits only 30 seconds for the queue
 	output(t, n.pipeline("reload", "p"))
 	apply("wait")
-	service.delayMS.Store(30)
 	n.requireEqual("p", source, tg)
 	apply("queue")
 	n.wait("p")
