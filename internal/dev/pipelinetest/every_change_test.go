@@ -299,8 +299,8 @@ func TestLookUpAfterAMigration(t *testing.T) {
 	events, url := httpInbox(t)
 	r.write("CREATE TABLE t (id int PRIMARY KEY, n int, body text)", "ALTER TABLE t ALTER body SET STORAGE EXTERNAL",
 		"INSERT INTO t SELECT n, 0, repeat('x', 3000) FROM generate_series(1, 2) n")
-	r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: %q}], targets: [{name: copy, url: %q}, {name: http, url: %q}]}`,
-		source.url(), r.tg.url, url))
+	r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: %q}],
+		targets: [{name: copy, url: %q}, {name: http, url: %q}]}`, source.url(), r.tg.url, url))
 	r.wait("copy")
 	r.write("UPDATE t SET n = 1 WHERE id = 1; UPDATE t SET id = 20, n = 2 WHERE id = 2; " +
 		"ALTER TABLE t RENAME body TO note")

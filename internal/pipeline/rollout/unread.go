@@ -29,7 +29,7 @@ func needsLog(p *stored.Pipeline, cut revision.Cut) bool {
 	return !p.CutOver && !cut.IsMirror && !cut.Source().AsSource().Records
 }
 
-// losesUnread reports whether a change would lose what the source of a cut has not read yet.
+// losesUnread reports whether a change would lose the unread changes of a cut's source.
 func (s drainer) losesUnread(c *revision.Change, cut revision.Cut) bool {
 	source := cut.Source()
 	switch {
