@@ -277,10 +277,13 @@ func (l *loop) passRequest(ctx context.Context, r guard.Request) (err error) {
 func (c *catalog) positionOf(saved guard.SavedTable, done map[kafka.TopicPartition]int64) (guard.Position, bool) {
 	var named, ofShard []*table
 	for tp := range done {
-		if t := c.byName[tableKey{tp, saved.Table}]; t != nil {
-			if named = append(named, t); t.Topic == saved.Shard {
-				ofShard = append(ofShard, t)
-			}
+		t := c.byName[tableKey{tp, saved.Table}]
+		if t == nil {
+			continue
+		}
+		named = append(named, t)
+		if saved.Shard != "" && t.Topic == saved.Shard { // a shard is named by its table's topic
+			ofShard = append(ofShard, t)
 		}
 	}
 	if len(ofShard) > 0 {

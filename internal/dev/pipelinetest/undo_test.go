@@ -564,3 +564,23 @@ func (r undoRun) undoAtOwnVersions() {
 	r.wait("copy")
 	r.requireStates("changed after the undo", map[string]int{"paid": 198, "sent": 2})
 }
+
+func TestUndoOfOneShard(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	r := undoRun{node: startNode(t), source: sourceServer(t, "postgres")(t)}
+	r.targets = []target{newLifeTarget(t, "clickhouse")}
+	other := sourceServer(t, "postgres")(t)
+	const create = "CREATE TABLE orders (id int PRIMARY KEY, state varchar(9))"
+	execute(t, other.db, create)
+	r.write(create)
+	r.insert(1, 200, "paid")
+	r.apply(fmt.Sprintf("{pipeline: copy, sources: [{name: another, url: %q}, {name: source, url: %q}], "+
+		"shard_column: _shard, targets: [{name: clickhouse, url: %q}]}", other.url(), r.source.url(), r.targets[0].url))
+	r.wait("copy")
+	r.restoreLastNight()
+	r.command("undo", "copy")
+	r.write("UPDATE orders SET state = 'sent' WHERE id = 1")
+	r.wait("copy")
+	r.requireStates("changed after the undo", map[string]int{"paid": 199, "sent": 1})
+}

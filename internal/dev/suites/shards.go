@@ -254,7 +254,7 @@ var pipelineShards = []suite{
 	},
 	{
 		name: "undo", subject: "saved rows, their undo and their expiry, in each table target",
-		tests: selection{pipelinetest: "TestUndo TestResetBinlog"},
+		tests: selection{pipelinetest: "TestUndo TestUndoOfOneShard TestResetBinlog"},
 	},
 	{
 		name: "opaque-functions", subject: "comparisons, repairs and doubts behind functions that no comparison can run",
