@@ -162,13 +162,6 @@ func (s *savedRows) hasUncounted() bool {
 	return isAnyUncounted(s.tables)
 }
 
-// carried returns the tables whose rows a count may put back.
-func (s *savedRows) carried() []guard.SavedTable {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.DeleteFunc(slices.Collect(maps.Values(s.tables)), func(t guard.SavedTable) bool { return !t.Carried })
-}
-
 func isAnyUncounted(tables map[string]guard.SavedTable) bool {
 	for _, table := range tables {
 		if table.Uncounted {
@@ -251,12 +244,7 @@ func (l *loop) passRequest(ctx context.Context, r guard.Request) (err error) {
 	tp := slices.MinFunc(slices.Collect(maps.Keys(l.offsets.done)), func(a, b kafka.TopicPartition) int {
 		return cmp.Compare(a.Topic, b.Topic)
 	})
-	r.Positions = map[string]guard.Position{}
-	for _, saved := range slices.Concat(l.saved.carried(), r.Undo) {
-		if position, isKnown := l.tables.positionOf(saved, l.offsets.done); isKnown {
-			r.Positions[saved.Name] = position
-		}
-	}
+	r.Positions = l.positions()
 	text, _ := json.Marshal(r) // it has only text and numbers
 	event := connectors.TableEvent{Kind: connectors.SavedRowsRequest, Request: string(text), Stream: true}
 	sample := &record.Record{Topic: tp.Topic, Partition: tp.Partition, Offset: l.offsets.done[tp]}
@@ -272,32 +260,18 @@ func (l *loop) passRequest(ctx context.Context, r guard.Request) (err error) {
 	return err
 }
 
-// positionOf returns the position of the source's table whose rows were saved. done has the
-// positions of the normal reading.
-func (c *catalog) positionOf(saved guard.SavedTable, done map[kafka.TopicPartition]int64) (guard.Position, bool) {
-	var named, ofShard []*table
-	for tp := range done {
-		t := c.byName[tableKey{tp, saved.Table}]
-		if t == nil {
-			continue
-		}
-		named = append(named, t)
-		if saved.Shard != "" && t.Topic == saved.Shard { // a shard is named by its table's topic
-			ofShard = append(ofShard, t)
+// positions returns guard.Request.Positions.
+func (l *loop) positions() (all []guard.Position) {
+	for tp, next := range l.offsets.done {
+		all = append(all, guard.Position{Topic: tp.Topic, Partition: tp.Partition, Offset: next})
+	}
+	for t := range l.tables.holding {
+		if h := t.openHold(); h != nil {
+			next := min(h.Next, l.offsets.done[t.tp])
+			all = append(all, guard.Position{Topic: t.tp.Topic, Partition: t.tp.Partition, Table: t.Name, Offset: next})
 		}
 	}
-	if len(ofShard) > 0 {
-		named = ofShard
-	}
-	if len(named) != 1 {
-		return guard.Position{}, len(named) > 0
-	}
-	t := named[0]
-	position := guard.Position{Topic: t.tp.Topic, Partition: t.tp.Partition, Offset: done[t.tp]}
-	if h := t.openHold(); h != nil {
-		position.Offset = min(position.Offset, h.Next)
-	}
-	return position, true
+	return all
 }
 
 // unmarkProven removes the gap from the marks of the log's changes, for the copies that are right

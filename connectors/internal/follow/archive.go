@@ -7,13 +7,6 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// VersionedArchive is an Archive whose rows get their versions from the offsets of their records.
-type VersionedArchive interface {
-	// RestoreAt names the table's next record. The rows of the following calls of Restore must
-	// replace all earlier changes, and give way to that record.
-	RestoreAt(next *record.Record)
-}
-
 // Archive is a target that can save the rows of a copy in other tables. Such a table has the
 // copy's columns and key. Columns are matched by name, and those that one table lacks are left out.
 // Each method can be repeated, and sees all rows that the sink has flushed or staged.

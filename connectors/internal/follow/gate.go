@@ -51,7 +51,7 @@ type gate struct {
 	// hasKept caches whether a copy has a table of kept rows.
 	hasKept map[string]bool
 	// positions are those of the running request.
-	positions map[string]guard.Position
+	positions []guard.Position
 }
 
 // newGate returns nil outside a pipeline, where nobody would answer questions or expire saved rows.

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors/internal/tables"
-	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -30,11 +29,6 @@ type undoer struct {
 func (g *gate) undo(ctx context.Context, saved guard.SavedTable) (guard.UndoResult, error) {
 	if err := g.checkUndo(ctx, saved); err != nil {
 		return guard.UndoResult{}, err
-	}
-	if position, isKnown := g.positions[saved.Name]; isKnown {
-		if v, hasVersions := g.archive.(VersionedArchive); hasVersions {
-			v.RestoreAt(&record.Record{Topic: position.Topic, Partition: position.Partition, Offset: position.Offset})
-		}
 	}
 	work := func(purpose string) string { return g.f.workKeys(saved.Copy, purpose).Table }
 	u := &undoer{
@@ -136,7 +130,7 @@ func (u *undoer) putBack(ctx context.Context) error {
 	if err := u.archive.SaveAll(ctx, u.allowed, Stale{}, kept); err != nil {
 		return err
 	}
-	refused, err := u.archive.Restore(ctx, u.allowed, u.table.Copy)
+	refused, err := u.restore(ctx, u.allowed, u.table.Copy)
 	if err != nil {
 		return err
 	}
@@ -204,12 +198,10 @@ func (g *gate) checkUndo(ctx context.Context, saved guard.SavedTable) error {
 	}
 	isDropped := func(name string) bool { return slices.Contains(strings.Split(saved.Dropped, ","), name) }
 	lost, added := slices.DeleteFunc(columnsBeyond(former, present), isDropped), columnsBeyond(present, former)
-	_, hasVersions := g.archive.(VersionedArchive)
-	position, isKnown := g.positions[saved.Name]
 	switch {
-	case hasVersions && isKnown && position.Topic == "":
-		return errors.New("the rows may belong to several sources, and their versions in this target would hide " +
-			"later changes: insert them at their sources")
+	case g.mixesVersions(saved.Copy):
+		return errors.New("several tables write to the copy without a shard column, so the rows' versions could " +
+			"hide later changes: insert them at the source")
 	case !former.Exists || !present.Exists:
 		return errors.New("one of the tables no longer exists")
 	case g.isLoading(saved.Copy):

@@ -537,14 +537,19 @@ func TestResetBinlog(t *testing.T) {
 	r.resetLog()
 }
 
+// applyBehind applies the pipeline with another source, whose topic sorts first.
+func (r undoRun) applyBehind(other *database) {
+	r.apply(strings.Replace(r.file(), "sources: [{",
+		fmt.Sprintf("sources: [{name: another, url: %q}, {name: source, ", other.url()), 1))
+}
+
 // undoAtOwnVersions needs targets whose versions follow from offsets. The topic of the later source
 // has higher ones, and so has the normal reading beside a paused table.
 func (r undoRun) undoAtOwnVersions() {
 	other := sourceServer(r.t, "postgres")(r.t)
 	execute(r.t, other.db, "CREATE TABLE others (id int PRIMARY KEY)")
 	r.write("CREATE TABLE busy (id int PRIMARY KEY)")
-	r.apply(strings.Replace(r.file(), "sources: [{",
-		fmt.Sprintf("sources: [{name: another, url: %q}, {name: source, ", other.url()), 1))
+	r.applyBehind(other)
 	r.wait("copy")
 	r.restoreLastNight()
 
@@ -569,14 +574,14 @@ func TestUndoOfOneShard(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
 	r := undoRun{node: startNode(t), source: sourceServer(t, "postgres")(t)}
-	r.targets = []target{newLifeTarget(t, "clickhouse")}
+	r.targets = []target{newLifeTarget(t, "clickhouse"), newLifeTarget(t, "opensearch")}
 	other := sourceServer(t, "postgres")(t)
 	const create = "CREATE TABLE orders (id int PRIMARY KEY, state varchar(9))"
 	execute(t, other.db, create)
 	r.write(create)
 	r.insert(1, 200, "paid")
-	r.apply(fmt.Sprintf("{pipeline: copy, sources: [{name: another, url: %q}, {name: source, url: %q}], "+
-		"shard_column: _shard, targets: [{name: clickhouse, url: %q}]}", other.url(), r.source.url(), r.targets[0].url))
+	r.keys = "shard_column: _shard"
+	r.applyBehind(other)
 	r.wait("copy")
 	r.restoreLastNight()
 	r.command("undo", "copy")

@@ -98,19 +98,19 @@ type Request struct {
 	// Remove saves and deletes these rows. Mark is that of their repair.
 	Remove *Rows  `json:"remove,omitempty"`
 	Mark   string `json:"mark,omitempty"`
-	// Positions has the positions of the tables that may be put back, by their names. The worker sets
-	// it.
-	Positions map[string]Position `json:"positions,omitempty"`
+	// Positions has one entry for each partition, and one for each table that lags behind it. The
+	// worker sets it.
+	Positions []Position `json:"positions,omitempty"`
 	// Proven has, by source table, the gap after which its copy is right again. Only the worker reads it.
 	Proven map[string]string `json:"proven,omitempty"`
 }
 
-// Position lies in the topic of a source's table, between the changes that its copy has and those
-// that it will get.
+// Position lies between the changes that a sink has got and those that it will get.
 type Position struct {
-	// Topic is empty if the rows may belong to several topics.
-	Topic     string `json:"topic,omitempty"`
+	Topic     string `json:"topic"`
 	Partition int32  `json:"partition,omitempty"`
+	// Table is empty for all tables without a Position of their own.
+	Table string `json:"table,omitempty"`
 	// Offset is that of the next change.
 	Offset int64 `json:"offset,omitempty"`
 }
