@@ -365,9 +365,14 @@ func TestReloadPassesAWaitingSource(t *testing.T) {
 	n.awaitStatus("p", "suspended")
 	execute(t, source.db, "INSERT INTO b SELECT g, repeat('x', 1000) FROM generate_series(1, 100) g")
 	n.awaitStatus("p", "max_backlog is 50 kB")
-	execute(t, source.db, "UPDATE a SET v = 'good'; INSERT INTO b VALUES (0, 'later')")
-	if out, err := n.pipeline("wait", "p", "--timeout", "2s").CombinedOutput(); err == nil {
-		t.Errorf("wait succeeds while the source waits: %s", out)
+	// A poll that has begun before the wait still delivers its transaction.
+	for _, statements := range []string{
+		"UPDATE b SET v = 'polled' WHERE id = 1", "UPDATE a SET v = 'good'; INSERT INTO b VALUES (0, 'later')",
+	} {
+		execute(t, source.db, statements)
+		if out, err := n.pipeline("wait", "p", "--timeout", "2s").CombinedOutput(); err == nil {
+			t.Errorf("wait succeeds while the source waits: %s", out)
+		}
 	}
 	target.expect(t, "SELECT count(*) FROM b", "100")
 	output(t, n.pipeline("table", "reload", "p", "a"))
