@@ -218,7 +218,8 @@ func TestNewLeaderFinishesChanges(t *testing.T) {
 			return NewService(c).Rollout.ReplacePart(t.Context(), c.pipeline(), "dw")
 		},
 		"delete": func(c *memoryCluster) error {
-			_, err := NewService(c).Rollout.Delete(t.Context(), "p", rollout.Removal{})
+			// Without its slot, the source would first have to read its log.
+			_, err := NewService(c).Rollout.Delete(t.Context(), "p", rollout.Removal{KeepsSlots: true})
 			return err
 		},
 	}

@@ -18,8 +18,8 @@ func TestRequestIDsAfterRestore(t *testing.T) {
 		}
 		served = c.requests()[0].ID
 	}
-	c := newMemoryCluster(t, stored.Running)
-	err := c.apply(strings.Replace(maskedFile("old", "dw"), "name: db", "name: other", 1))
+	c := newMemoryClusterOf(t, mirrorFile("dw"), stored.Running) // a mirror needs no rest of the old source's log
+	err := c.apply(strings.Replace(mirrorFile("dw"), "name: db", "name: other", 1))
 	if err != nil || c.requests()[0].ID != 1 {
 		t.Errorf("a new source has %+v: %v", c.requests(), err)
 	}
