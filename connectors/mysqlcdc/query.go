@@ -188,7 +188,11 @@ func (s *stream) ddl(e *replication.BinlogEvent, q *statement, parsed []tableCha
 	}
 	src := s.source(e, 0)
 	if q.ddlType == "TRUNCATE" && id.name != "" && !slices.Contains(s.schema.workingCopies, id) {
-		s.truncate(id, &src)
+		// Canal has one message for the statement. In the topic of DDL, the truncation serves as both.
+		if truncation := s.truncate(id, &src); truncation != nil && s.writesDDLBeside(id) {
+			truncation.SQL = q.sql
+			return nil
+		}
 	}
 	for _, id := range s.tracker.emptied {
 		s.truncate(id, &src)

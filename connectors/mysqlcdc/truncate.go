@@ -69,18 +69,27 @@ func (s *stream) stopAtUnlogged(changes []tableChange) error {
 	return nil
 }
 
-// truncate delivers a truncation, or reports a finding if the config skips it.
-func (s *stream) truncate(id tableID, src *record.Source) {
+// truncate delivers a truncation, or reports a finding if the config skips it. It returns the event
+// of a truncation outside table events, or nil.
+func (s *stream) truncate(id tableID, src *record.Source) *record.ChangeEvent {
 	if s.set.TableEvents {
 		sh := s.knownShape(id)
 		if sh != nil && s.admits(sh) && s.snap.Emptied(id, s.description(sh, ""), src.Transaction()) {
-			return
+			return nil
 		}
 	}
 	s.snap.Truncated(id, s.set.SkipTruncate)
-	if !s.set.SkipTruncate {
-		t := &record.Table{Database: id.db, Name: id.name, Envelope: s.schema.envelope}
-		s.batch.Add(s.set.Shape.Topic(s.set.Prefix, id.db, id.name), t, record.OpTruncate, nil, nil, src)
-		s.delivered = true
+	if s.set.SkipTruncate {
+		return nil
 	}
+	s.delivered = true
+	t := &record.Table{Database: id.db, Name: id.name, Envelope: s.schema.envelope}
+	r := s.batch.Add(s.set.Shape.Topic(s.set.Prefix, id.db, id.name), t, record.OpTruncate, nil, nil, src)
+	truncation, _ := r.Value.(*record.ChangeEvent) // Add has made it
+	return truncation
+}
+
+// writesDDLBeside reports whether a TRUNCATE would get a record of DDL in its table's own topic.
+func (s *stream) writesDDLBeside(id tableID) bool {
+	return s.set.schemaChanges && !s.set.debezium && s.set.Shape.Topic(s.set.Prefix, id.db, id.name) == s.set.Prefix
 }
