@@ -105,7 +105,7 @@ type Request struct {
 	Proven map[string]string `json:"proven,omitempty"`
 }
 
-// Position lies between the changes that a sink has got and those that it will get.
+// Position is the offset of a sink's next change, in a partition or in one of its tables.
 type Position struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition,omitempty"`
