@@ -28,8 +28,9 @@ type planner struct {
 	// checked are the schemas whose privileges for new tables the plan has.
 	checked map[string]bool
 	// missing are the missing privileges that concern all tables.
-	missing    []sqldb.Privilege
-	collations collationPlan
+	missing          []sqldb.Privilege
+	collations       collationPlan
+	postgresCollator postgresCollator
 }
 
 // PlanTargets implements connectors.TargetPlanner, for the tables of a stream topic.
@@ -75,6 +76,7 @@ func newPlanner(ctx context.Context, s *session) (*planner, error) {
 		existing: map[string]bool{}, checked: map[string]bool{},
 	}
 	t.collations.collator = collator{session: s, names: t.names}
+	t.postgresCollator = postgresCollator{session: s}
 	if t.missing, err = db.Privileges(ctx, s.besideOffsets("millrace_reload"), true); err != nil {
 		return nil, s.failure("read privileges", err)
 	}
@@ -188,6 +190,9 @@ func (t *planner) planTarget(ctx context.Context, table connectors.SurveyedTable
 	}
 	for i := range table.Table.Columns {
 		plan.Columns = append(plan.Columns, t.planColumn(tgt, &table.Table.Columns[i], src, i, dialect))
+	}
+	if err := t.postgresCollator.planCitext(ctx, src, plan); err != nil {
+		return err
 	}
 	return t.collations.add(ctx, table, src, tgt)
 }

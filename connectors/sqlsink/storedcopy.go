@@ -6,6 +6,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/collation"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
@@ -37,6 +38,10 @@ type copyDetails struct {
 	KeyFollowsCollations bool `json:"key_follows_collations,omitempty"`
 	// KeyCollations has the source's collations of the key, by the target's names of the columns.
 	KeyCollations map[string]string `json:"key_collations,omitempty"`
+	// TextRules has the rules that the sink has given to columns in PostgreSQL. RulesDigest identifies
+	// those of the source at that time.
+	TextRules   map[string]collation.Rules `json:"text_rules,omitempty"`
+	RulesDigest string                     `json:"rules_digest,omitempty"`
 	// relax are columns that must accept NULL when the present event ends.
 	relax []string
 }

@@ -22,12 +22,13 @@ import (
 type streamTarget struct {
 	*tableEditor
 	*ledger
-	tx       *streamTx
-	changes  *changeSet
-	names    *tableNamer
-	replacer *replacer
-	follower *follow.Follower
-	collator collator
+	tx               *streamTx
+	changes          *changeSet
+	names            *tableNamer
+	replacer         *replacer
+	follower         *follow.Follower
+	collator         collator
+	postgresCollator postgresCollator
 }
 
 var _ interface {
@@ -53,6 +54,7 @@ func newStreamTarget(tx *streamTx, changes *changeSet, names *tableNamer, w *wri
 	t := &streamTarget{ledger: newLedger(tx.session), tx: tx, changes: changes, names: names}
 	t.tableEditor = &tableEditor{session: tx.session, schema: tx.schema, run: streamRunner{tx, w}}
 	t.collator = collator{session: tx.session, names: names}
+	t.postgresCollator = postgresCollator{session: tx.session}
 	t.differ = func(table, why string) {
 		for _, s := range t.follower.StatesOf(table) {
 			tx.copies.differ(s, why)
@@ -162,7 +164,8 @@ func (t *streamTarget) Describe(ctx context.Context, s *follow.State, d follow.D
 		return err
 	}
 	isSettled := len(own.Hazards)+len(own.Answers) == 0 && own.FollowsCollations == own.KeyFollowsCollations
-	if own.Digest == digest && isSettled && !d.Created {
+	rulesDigest := t.postgresCollator.textRulesDigest(d.Table)
+	if own.Digest == digest && own.RulesDigest == rulesDigest && isSettled && !d.Created {
 		return nil
 	}
 	nullable := slices.Concat(s.Layout.Kept, own.relax)
@@ -177,6 +180,10 @@ func (t *streamTarget) Describe(ctx context.Context, s *follow.State, d follow.D
 	if err := t.followCollations(ctx, s, d.Table); err != nil {
 		return err
 	}
+	if err := t.followTextRules(ctx, s, d.Table); err != nil {
+		return err
+	}
+	own.RulesDigest = rulesDigest
 	earlier := own.Hazards
 	own.relax, own.Hazards, own.Unique, own.Dialect = nil, nil, nil, def.Dialect
 	for _, index := range def.Indexes {

@@ -207,3 +207,47 @@ INSERT INTO people (id, name, code) VALUES (3, '😀', 'X')`)
 		})
 	}
 }
+
+func TestPostgresCopyKeepsCollations(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	source, target := postgresDatabase(t, "REPLICATION"), postgresDatabase(t, "")
+	execute(t, source.db, `CREATE EXTENSION citext; CREATE DOMAIN address AS citext;
+CREATE COLLATION loose (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+CREATE TABLE users (email address PRIMARY KEY, nick citext, city varchar(9) COLLATE "de-x-icu");
+CREATE TABLE codes (code varchar(9) COLLATE loose PRIMARY KEY, n int);
+CREATE TABLE older (id int PRIMARY KEY, a citext, b citext);
+INSERT INTO users VALUES ('Ann@example.com', 'Ann', 'Zürich'), ('bob', 'ANN', 'Ängel'), ('c', 'c', 'bonn');
+INSERT INTO codes VALUES ('Ab', 1), ('cd', 2); INSERT INTO older VALUES (1, 'X', 'X')`)
+	execute(t, target.db, `CREATE TABLE older (id int PRIMARY KEY, a text, b text COLLATE "C");
+CREATE VIEW report AS SELECT a FROM older`)
+	m := move{startNode(t), source, target}
+	expectTexts(t, m.run("create", "app", "--from", source.url(), "--to", target.url()), "citext")
+	m.t.Cleanup(func() { m.run("delete", "app", "--discard-waiting") }) // the slot would keep the database
+	answers := []string{
+		"SELECT email::text FROM users WHERE email = 'ann@EXAMPLE.com'", "SELECT count(DISTINCT nick) FROM users",
+		"SELECT city FROM users ORDER BY city", "SELECT code FROM codes WHERE code = 'aB' ORDER BY n",
+		"SELECT count(*) FROM older WHERE a = 'x'",
+	}
+	m.wait()
+	m.expectSame(answers...)
+	target.expect(t, "SELECT count(*) FROM older WHERE b = 'x'", "0") // the user's choice
+
+	execute(t, source.db, `UPDATE users SET email = upper(email); UPDATE codes SET code = 'AB' WHERE n = 1;
+ALTER TABLE users ADD land citext DEFAULT 'France'; ALTER TABLE codes ALTER code TYPE varchar(20) COLLATE loose;
+INSERT INTO codes VALUES ('e', 3); INSERT INTO users VALUES ('d')`)
+	m.wait()
+	m.expectSame(append(answers, "SELECT count(*) FROM users WHERE land = 'FRANCE'")...)
+
+	execute(t, target.db, "UPDATE codes SET code = 'ab' WHERE n = 1")
+	m.run("table", "reload", "app", "codes")
+	m.wait()
+	m.expectSame(answers...)
+
+	execute(t, source.db, `ALTER TABLE codes ALTER code TYPE varchar(20) COLLATE "default";
+ALTER TABLE users ALTER email TYPE text;
+INSERT INTO codes VALUES ('aB', 4); INSERT INTO users VALUES ('ann@EXAMPLE.com')`)
+	m.wait()
+	m.expectSame(append(answers, "SELECT count(*) FROM codes", "SELECT count(*) FROM users")...)
+	m.run("verify", "app")
+}

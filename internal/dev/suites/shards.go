@@ -391,7 +391,8 @@ var pipelineShards = []suite{
 			pipelinetest: `
 				TestCutoverClosesTheTarget TestNewLeaderFinishesCutover TestCutoverOpensNothing
 				TestCutoverNamesChangedDefiners TestReadyMeansEqualAnswers TestReadyWithTranslatedSchema
-				TestReadyFromMariaDBToMySQL TestCopyKeepsCollations TestReadyClosesDroppedDefiners`,
+				TestReadyFromMariaDBToMySQL TestCopyKeepsCollations TestReadyClosesDroppedDefiners
+				TestPostgresCopyKeepsCollations`,
 		},
 	},
 	{

@@ -13,7 +13,7 @@ import (
 const (
 	catalogTables = `CREATE TYPE level AS ENUM ('low', 'medium', 'high');
 CREATE TABLE jobs (id int CONSTRAINT pk_jobs PRIMARY KEY, priority level DEFAULT 'low' CHECK (priority<='high'),
-  past level[], tag citext, body oid, state varchar(9) CHECK (state IN ('new', 'done')), note varchar, secret text);
+  past level[], tag ltree, body oid, state varchar(9) CHECK (state IN ('new', 'done')), note varchar, secret text);
 CREATE TABLE gone (id int PRIMARY KEY);
 CREATE TABLE urgent (LIKE gone INCLUDING ALL);
 CREATE TABLE paid (id int PRIMARY KEY);
@@ -35,7 +35,7 @@ func TestCutoverComparesCatalogs(t *testing.T) {
 	t.Parallel()
 	ctx, src, dst := t.Context(), sideOf(t, "postgres", ""), sideOf(t, "postgres", "")
 	_, c := nodes(t, 1, "--embedded-kafka", "127.0.0.1:0")
-	src.exec(ctx, t, "CREATE EXTENSION citext", catalogTables, catalogPrograms)
+	src.exec(ctx, t, "CREATE EXTENSION ltree", catalogTables, catalogPrograms)
 	dst.exec(ctx, t, "CREATE TABLE unrelated (id int)")
 	p := startProven(t, c, src.url, api.PipelineSpec{}, dst.url)
 	src.exec(ctx, t, "ALTER TABLE jobs DROP secret; DROP TABLE gone")
@@ -43,12 +43,12 @@ func TestCutoverComparesCatalogs(t *testing.T) {
 	dst.exec(ctx, t, "CREATE UNIQUE INDEX strict ON urgent ((id%2))")
 	p.expect(1, "cutover --accept view:api.*", "is not ready: 10 objects",
 		"ACCEPTED NAME TARGET REASON view api.open", "added table public.unrelated target the source does not have it",
-		"extension citext", "in place of citext: create the type", "routine api.rate", "routine public.touch",
+		"extension ltree", "in place of ltree: create the type", "routine api.rate", "routine public.touch",
 		"trigger public.jobs.touched", "inheritance public.card", "1 are missing or differ", "number 7000",
 		"added column public.jobs.secret", "added table public.gone target it is the copy",
 		"added unique index public.urgent.strict")
 
-	dst.exec(ctx, t, "CREATE EXTENSION citext", strings.Replace(catalogPrograms, "19", "16", 1),
+	dst.exec(ctx, t, "CREATE EXTENSION ltree", strings.Replace(catalogPrograms, "19", "16", 1),
 		"ALTER TABLE jobs DROP secret; DROP TABLE gone; DROP INDEX strict; ALTER TABLE card INHERIT paid",
 		"SELECT lo_from_bytea(7000, 'other')")
 	p.expect(1, "cutover", "is not ready: 2 objects", "api.rate target its definition differs", "number 7000")
@@ -59,7 +59,7 @@ func TestCutoverComparesCatalogs(t *testing.T) {
 	for _, query := range []string{
 		"SELECT string_agg(id::text, ' ' ORDER BY priority) FROM jobs WHERE priority>='medium'",
 		"SELECT string_agg(md5(lo_get(body)), ' ' ORDER BY id) FROM jobs WHERE id<3",
-		"SELECT past[1]::text FROM jobs WHERE tag='a'", "SELECT nextval('api.numbers')",
+		"SELECT past[1]::text FROM jobs WHERE tag @> 'A.b'", "SELECT nextval('api.numbers')",
 		"INSERT INTO jobs (id) VALUES (1), (4) ON CONFLICT ON CONSTRAINT pk_jobs DO NOTHING RETURNING priority",
 	} {
 		var want string

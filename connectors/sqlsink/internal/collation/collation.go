@@ -1,4 +1,5 @@
-// Package collation finds the collations of one MySQL or MariaDB server for those of another.
+// Package collation chooses the collations of a copy for those of its source, within MySQL and
+// MariaDB, or within PostgreSQL.
 package collation
 
 import (

@@ -24,8 +24,9 @@ const columnsQuery = `SELECT wanted.at, a.attname,
 	a.attnotnull AND NOT a.atthasdef AND a.attidentity = '',
 	EXISTS (SELECT FROM pg_type y JOIN pg_type u ON u.oid IN (y.oid, y.typelem)
 		WHERE y.oid = a.atttypid AND u.typtype <> 'b' AND u.typnamespace <> 'pg_catalog'::regnamespace),
-	coalesce((SELECT 'nondeterministic:' || coalesce(j->>'colllocale', j->>'colliculocale', j->>'collcollate')
-		FROM pg_collation o, to_jsonb(o) j WHERE o.oid = a.attcollation AND NOT o.collisdeterministic), '')
+	coalesce((SELECT CASE WHEN o.collisdeterministic THEN 'locale:' ELSE 'nondeterministic:' END ||
+		coalesce(j->>'colllocale', j->>'colliculocale', j->>'collcollate')
+		FROM pg_collation o, to_jsonb(o) j WHERE o.oid = a.attcollation AND o.collprovider <> 'd'), '')
 	FROM wanted JOIN pg_class c ON c.oid = wanted.oid JOIN pg_attribute a ON a.attrelid = c.oid
 	LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
 	WHERE a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`

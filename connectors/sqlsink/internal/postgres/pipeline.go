@@ -189,8 +189,8 @@ func pipelineSQL(tgt *sqldb.Table, c sqldb.Change) string {
 		return "UPDATE " + table + " SET " + strings.Join(sets, ",") + where
 	case len(s.Keys) == 0:
 		return insert
-	case len(sets) == 0:
+	case len(replaced(s)) == 0:
 		return insert + conflict + "NOTHING"
 	}
-	return insert + conflict + "UPDATE SET " + sqldb.Names(d.Column, s.Rest(), ",", "%[1]s=excluded.%[1]s")
+	return insert + conflict + "UPDATE SET " + sqldb.Names(d.Column, replaced(s), ",", "%[1]s=excluded.%[1]s")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/millrace/millrace/connectors/sqlsink/internal/collation"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
@@ -251,13 +252,25 @@ func (p *pgDatabase) forget(id string) {
 	}
 }
 
+// replaced returns the fields that an upsert writes into an existing row. They include a key that
+// ignores case, because the row may have another spelling of it.
+func replaced(s *sqldb.Shape) []sqldb.Field {
+	fields := s.Rest()
+	for _, f := range s.Keys {
+		if collation.RulesOf(f.To.Text, f.To.Collation, "").Folds() {
+			fields = append(fields, f)
+		}
+	}
+	return fields
+}
+
 // mergeSQL brings the rows of a stage into their table.
 func mergeSQL(do sqldb.Action, tgt *sqldb.Table, s *sqldb.Shape, stage string) string {
 	d := dialect{}
 	table, all := d.Quote(tgt.Name), sqldb.Names(d.Column, s.Fields, ",", "%s")
 	same := sqldb.Names(d.Column, s.Keys, " AND ", "t.%[1]s = s.%[1]s")
 	var rest, fixed []sqldb.Field
-	for _, f := range s.Rest() {
+	for _, f := range replaced(s) {
 		if f.To.Always {
 			fixed = append(fixed, f)
 		} else {

@@ -45,8 +45,10 @@ type Column struct {
 	Astray bool
 	// ExactKey is true if an upsert of MySQL must refuse a row whose key only the collation makes equal.
 	ExactKey bool
-	// Collation is set for PostgreSQL's nondeterministic collations, in the form of record.Column.
+	// Collation is set for PostgreSQL's collations except the default, in the form of record.Column.
 	Collation string
+	// IsJSON is true for MariaDB's json, whose Text is longtext.
+	IsJSON bool
 	// Staged is true if PostgreSQL refuses to COPY into the table: a view, or one with row-level security.
 	Staged bool
 	// UserType is true for PostgreSQL's enums, domains, composite types and own ranges, and their arrays.
@@ -61,7 +63,7 @@ func (c Column) Same(o Column) bool {
 		c.Generated == o.Generated &&
 		c.Always == o.Always &&
 		c.Astray == o.Astray &&
-		c.Staged == o.Staged &&
+		c.Staged == o.Staged && c.IsJSON == o.IsJSON &&
 		c.UserType == o.UserType && c.Collation == o.Collation &&
 		c.Attributes == o.Attributes
 }
