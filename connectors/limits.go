@@ -23,6 +23,9 @@ type Limits struct {
 	// no bound.
 	Digits int `json:"digits,omitempty"`
 	Scale  int `json:"scale,omitempty"`
+	// SignificantDigits bounds the digits of a number wherever its point is, also in JSON. A longer
+	// number is replaced by its text. It is 0 if there is no bound.
+	SignificantDigits int `json:"significant_digits,omitempty"`
 
 	// NoNUL excludes NUL bytes in text, and NoEscapedNUL their escape in JSON.
 	NoNUL        bool `json:"no_nul,omitempty"`

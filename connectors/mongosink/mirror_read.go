@@ -16,7 +16,18 @@ var _ interface {
 	connectors.TargetPlanner
 	connectors.TableScanner
 	contract.CopyNamer
+	contract.CopyDescriber
 } = (*task)(nil)
+
+// numberLimits are those of a Decimal128, in a field of its own and within JSON.
+var numberLimits = connectors.Limits{SignificantDigits: 34}
+
+// DescribeCopies implements contract.CopyDescriber.
+func (*task) DescribeCopies(config map[string]string) contract.CopyLayout {
+	layout := contract.SharedLayout(config)
+	layout.Limits = numberLimits
+	return layout
+}
 
 // withMirror calls read with an open mirror.
 func withMirror(ctx context.Context, config map[string]string, read func(*mirror) error) error {
@@ -95,6 +106,8 @@ func planColumns(src *record.Table, documents bool) (list []connectors.ColumnPla
 			c.TargetType = "as at the source"
 		case documents && from.Name == docColumn:
 			c.TargetType = "the document"
+		case kindOf(from) == kindDecimal || kindOf(from) == kindJSON:
+			c.Limits = numberLimits
 		}
 		list = append(list, c)
 	}
@@ -152,7 +165,8 @@ func (m *mirror) scanRows(ctx context.Context, l *layout, keys contract.Keys, ro
 			if values[id], values[doc], err = l.printDocument(cursor.Current, m.extended()); err != nil {
 				return err
 			}
-			if values[id], err = twins.keyOf(ctx, cursor.Current, values[id]); err != nil {
+			values[id], err = twins.keyOf(ctx, cursor.Current, values[id])
+			if err != nil {
 				return err
 			}
 		}

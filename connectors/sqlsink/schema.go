@@ -218,6 +218,9 @@ func (t *schema) setColumns(tgt *sqldb.Table, list []sqldb.Column) {
 		c.Kind, c.Times = t.traits.Ladder[c.Type.Base].Kind, sqldb.TimesOf(c.Type.Base)
 		c.Precision, c.BytesMax = sqldb.PrecisionOf(t.traits, c), t.traits.BytesMax[c.Type.Base]
 		c.Limits = t.db.Limits(c.Text)
+		if c.IsJSON {
+			c.Limits = t.db.Limits("json")
+		}
 		tgt.Names = append(tgt.Names, c.Name)
 		if c.Key {
 			tgt.Key = append(tgt.Key, strings.ToLower(c.Name))

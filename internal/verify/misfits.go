@@ -81,6 +81,7 @@ func (p Probe) text(table Place) string {
 // if the column's type has no such values.
 func (p Probe) condition(table Place) string {
 	c, l, text := column{Column: *p.Column}, p.Limits, p.text(table)
+	longNumber := fmt.Sprintf("[1-9][0-9.]{%d,}[1-9]", l.SignificantDigits-1)
 	var terms []string
 	matches := func(applies bool, pattern string) {
 		if applies && table.Postgres {
@@ -109,12 +110,31 @@ func (p Probe) condition(table Place) string {
 		mayBeLonger := !c.is(record.FamilyDecimal) || c.Scale > l.Scale || c.Length-c.Scale > l.Digits-l.Scale
 		matches(l.Digits > 0 && mayBeLonger,
 			fmt.Sprintf("[.][0-9]{%d}0*[1-9]|^-?[1-9][0-9]{%d}|e", min(l.Scale, 255), min(l.Digits-l.Scale, 255)))
+		mayHaveMore := c.is(decimal...) && c.Type != "money" && (c.Length == 0 || c.Length > l.SignificantDigits)
+		matches(l.SignificantDigits > 0 && mayHaveMore, longNumber)
 	case c.is(record.FamilyJSON) || c.is(texts...):
 		if l.NoNUL && !table.Postgres && c.is(texts...) {
 			terms = append(terms, "INSTR(CAST("+text+" AS BINARY),0x00)>0")
 		}
 		matches(l.NoEscapedNUL && c.Type != "jsonb", "u0000")
 		matches(l.JSONDoubles && c.is(record.FamilyJSON), "[0-9.]{16}")
+		matches(l.SignificantDigits > 0 && c.is(record.FamilyJSON), longNumber)
+		if l.JSONDepth > 0 && c.is(record.FamilyJSON) {
+			terms = append(terms, p.deeperThan(table, l.JSONDepth))
+		}
 	}
 	return strings.Join(terms, " OR ")
+}
+
+// deeperThan returns SQL that is true for JSON with more levels of arrays and objects.
+func (p Probe) deeperThan(table Place, levels int) string {
+	name := table.quote(p.Column.Name)
+	switch {
+	case !table.Postgres:
+		return fmt.Sprintf("JSON_DEPTH(%s)>%d", name, levels)
+	case p.Column.Type == "jsonb":
+		return fmt.Sprintf("jsonb_path_exists(%s, 'strict $.**{%d}')", name, levels)
+	}
+	// Not every json converts to jsonb, so this counts all brackets.
+	return fmt.Sprintf("length(%[1]s::text)-length(translate(%[1]s::text, '[{', ''))>%d", name, levels)
 }

@@ -35,7 +35,7 @@ func (p pair) withReplacements(a, b *column) pair {
 			case cause == misfit.Fits || cause == misfit.ZeroDate:
 				return text, false
 			case replaced != nil && p.kind == asNumber:
-				replaced = trimFraction(replaced)
+				replaced = trimFraction(bytes.Trim(replaced, `"`)) // a copy's reader prints text without quotes
 			case p.dated && len(replaced) == len(epochDay):
 				replaced = append(slices.Clip(replaced), midnight...)
 			}
@@ -64,11 +64,19 @@ func limitsOf(a, b *column, p pair) (l connectors.Limits) {
 		if b.is(record.FamilyDecimal) && b.Length > 0 && mayBeLonger {
 			l.Digits, l.Scale = max(b.Length, b.Scale), b.Scale
 		}
+		if a.is(decimal...) {
+			l.SignificantDigits = b.limits.SignificantDigits
+		}
 	case asJSON:
 		l.NoEscapedNUL = b.pg && b.Type == "jsonb" && a.Type != "jsonb"
 		if isMySQL && b.is(record.FamilyJSON) {
 			l.JSONDepth, l.JSONDoubles, l.InexactDoubles = misfit.MySQLJSONDepth, true, b.hasInexactDoubles
 		}
+		// MariaDB's catalog shows the type json in this way. PostgreSQL's json gets a text without that limit.
+		if isMySQL && b.Type == "longtext" && b.collation == "utf8mb4_bin" && (a.Type == "jsonb" || !a.pg) {
+			l.JSONDepth = misfit.MariaDBJSONDepth
+		}
+		l.SignificantDigits = b.limits.SignificantDigits
 	case asText:
 		l.NoNUL = b.pg && (!a.pg || a.derived)
 	default:
@@ -95,7 +103,8 @@ func timeLimitsOf(a, b *column) (l connectors.Limits) {
 	case b.neutral:
 		l.RealDays = true
 		l.FirstYear, l.LastYear = cmp.Or(b.limits.FirstYear, -yearsMax), cmp.Or(b.limits.LastYear, yearsMax)
-		if l.NearestDay = b.limits.NearestDay; l.NearestDay { // the last time depends on the precision
+		l.NearestDay = b.limits.NearestDay
+		if l.NearestDay { // the last time depends on the precision
 			l.Tick, l.DateOnly, l.CutsSeconds = b.limits.Tick, b.limits.DateOnly, b.limits.CutsSeconds
 		}
 	case b.pg:

@@ -47,7 +47,9 @@ func (p Place) describeScanned(ctx context.Context) (out []*column, err error) {
 	described := false
 	err = p.Scan(ctx, func(columns []connectors.ScannedColumn) error {
 		for _, c := range columns {
-			out = append(out, scannedColumn(c.Name, c.Type))
+			scanned := scannedColumn(c.Name, c.Type)
+			scanned.limits = p.Limits
+			out = append(out, scanned)
 		}
 		described = true
 		return errEnough

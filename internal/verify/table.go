@@ -99,7 +99,7 @@ type column struct {
 	hasInexactDoubles, cutsSeconds bool
 	// schemaless marks a column of a copy with Place.Schemaless.
 	schemaless bool
-	// limits are those of contract.Column, or of a schemaless Place.
+	// limits are those of contract.Column, or of a scanned Place.
 	limits connectors.Limits
 }
 

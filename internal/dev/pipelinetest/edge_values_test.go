@@ -63,7 +63,7 @@ func edgeTypes(isPostgres bool, random *rand.Rand) []edgeType {
 			{"time", list("'00:00:00'", "'23:59:59.999999'"), nil},
 			{"timestamp", list(moment(1970, 2200)), list(moment(1, 1600), moment(2300, 9999), "'-infinity'")},
 			{"timestamptz", list(moment(1970, 2200), "'1970-01-01 00:00:00'"), list("'infinity'")},
-			{"jsonb", list(`'{"a": [1, "x"]}'`), list(`'{"n": `+number(1, 24)+`}'`, deep)},
+			{"jsonb", list(`'{"a": [1, "x"]}'`), list(`'{"n": `+number(1, 24)+`}'`, `'[-`+number(1, 40)+`]'`, deep)},
 			{"integer[]", list("'{}'", "'{1,NULL}'"), list("'{{1,2},{3,4}}'")},
 			{"inet", list("'10.0.0.1'", "'::1/64'"), nil},
 			{"int4range", list("'[1,3)'", "'empty'"), nil},
@@ -161,11 +161,12 @@ func (r edgeRun) run() {
 			t.Errorf("the plan warns of %s, which has arrived", r.describe([]string{name}))
 		}
 	}
-	if r.tg.sql != nil && len(planned) < len(waiting)-1 { // no search finds JSON that is too deep
+	if r.tg.sql != nil && len(planned) < len(waiting) {
 		t.Errorf("the plan has warned only of %s", r.describe(planned))
 	}
 
 	// The rows go on by themselves, and the comparison counts just those that the target has changed.
+	waited := waiting
 	r.applyPolicy("replace")
 	testkit.Eventually(t, *waitLimit, "the rows that the plan has warned of", func() error {
 		if waiting, _ = r.awaitRows(); slices.ContainsFunc(planned, isAmong(waiting)) {
@@ -174,6 +175,11 @@ func (r edgeRun) run() {
 		return nil
 	})
 	waiting, changed = r.awaitRows()
+	for _, name := range waited { // a number's text in MongoDB reads like the number, but does not compute
+		if r.tg.kind == "mongodb" && !slices.Contains(waiting, name) && !slices.Contains(changed, name) {
+			changed = append(changed, name)
+		}
+	}
 	t.Logf("these values are replaced: %s; these still wait: %s", r.describe(changed), r.describe(waiting))
 	if r.tg.kind == "files" { // nothing compares a log
 		return

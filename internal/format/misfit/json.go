@@ -37,9 +37,8 @@ func exceedsDepth(json []byte, limit int) bool {
 	return depth > limit
 }
 
-// checkJSONNumbers finds the numbers that change on a server which stores them as doubles.
-func checkJSONNumbers(json []byte, isInexact bool) (Cause, []byte) {
-	var replacement []byte
+// replaceNumbers returns JSON with other numbers, or nil if replace returns nil for all of them.
+func replaceNumbers(json []byte, replace func(number []byte) []byte) (replaced []byte) {
 	copied, quoted := 0, false
 	for i := 0; i < len(json); i++ {
 		switch c := json[i]; {
@@ -47,22 +46,60 @@ func checkJSONNumbers(json []byte, isInexact bool) (Cause, []byte) {
 			i++
 		case c == '"':
 			quoted = !quoted
-		case !quoted && c >= '0' && c <= '9':
+		case !quoted && (c == '-' || c >= '0' && c <= '9'):
 			end := len(json) - len(bytes.TrimLeft(json[i:], "0123456789.eE+-"))
-			isNegative := i > 0 && json[i-1] == '-'
-			if stored, isChanged := storedNumber(json[i:end], isNegative, isInexact); math.IsInf(stored, 0) {
-				return InexactJSON, nil
-			} else if isChanged {
-				replacement = strconv.AppendFloat(append(replacement, json[copied:i]...), stored, 'e', -1, 64)
-				copied = end
+			if other := replace(json[i:end]); other != nil {
+				replaced, copied = append(append(replaced, json[copied:i]...), other...), end
 			}
 			i = end - 1
 		}
 	}
+	if replaced == nil {
+		return nil
+	}
+	return append(replaced, json[copied:]...)
+}
+
+// checkJSONNumbers finds the numbers that change on a server which stores them as doubles.
+func checkJSONNumbers(json []byte, isInexact bool) (Cause, []byte) {
+	overflows := false
+	replacement := replaceNumbers(json, func(number []byte) []byte {
+		digits, isNegative := bytes.CutPrefix(number, []byte("-"))
+		stored, isChanged := storedNumber(digits, isNegative, isInexact)
+		overflows = overflows || math.IsInf(stored, 0)
+		if !isChanged {
+			return nil
+		}
+		if isNegative {
+			stored = -stored
+		}
+		return strconv.AppendFloat(nil, stored, 'e', -1, 64)
+	})
+	switch {
+	case overflows:
+		return InexactJSON, nil
+	case replacement == nil:
+		return Fits, json
+	}
+	return InexactJSON, replacement
+}
+
+// checkSignificantDigits puts the longer numbers of JSON in quotes. A number alone is JSON too.
+func checkSignificantDigits(json []byte, limit int) (Cause, []byte) {
+	replacement := replaceNumbers(json, func(number []byte) []byte {
+		if len(number) <= limit {
+			return nil
+		}
+		mantissa, _, _ := strings.Cut(strings.ToLower(string(number)), "e")
+		if len(strings.Trim(strings.Replace(mantissa, ".", "", 1), "-0")) <= limit {
+			return nil
+		}
+		return strconv.AppendQuote(nil, string(number))
+	})
 	if replacement == nil {
 		return Fits, json
 	}
-	return InexactJSON, append(replacement, json[copied:]...)
+	return TooManyDigits, replacement
 }
 
 // storedNumber returns the double that the server makes of a number without its sign, if that changes

@@ -1,4 +1,4 @@
-// Package misfit decides whether a column of a target holds a value, and what replaces the value if
+// Package misfit decides whether a column of a target holds a value, and finds the replacement if
 // the user allows that. It has no side effects.
 //
 // The sql sink asks it before it writes a row, and the plan before a load. The comparison asks it only
@@ -52,6 +52,8 @@ func Check(l *connectors.Limits, text []byte) (_ Cause, replacement []byte) {
 		return checkTime(l, text)
 	case l.Finite || l.Digits > 0:
 		return checkNumber(l, text)
+	case l.SignificantDigits > 0:
+		return checkSignificantDigits(text, l.SignificantDigits)
 	case l.JSONDepth > 0 && exceedsDepth(text, l.JSONDepth):
 		return TooDeep, nil
 	case l.JSONDoubles:

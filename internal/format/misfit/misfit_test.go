@@ -43,6 +43,8 @@ func TestCheck(t *testing.T) {
 		{amounts, "999.995", TooManyDigits, null},
 		{amounts, "1e3", TooManyDigits, null},
 		{amounts, "NaN", NotFinite, null},
+		{connectors.Limits{SignificantDigits: 3}, `[-0.001230, 12300, "1234", 1.23e45]`, Fits, ""},
+		{connectors.Limits{SignificantDigits: 3}, `{"a": -10.01}`, TooManyDigits, `{"a": "-10.01"}`},
 		{connectors.Limits{NoNUL: true}, "a\x00", NULByte, "a\uFFFD"},
 		{connectors.Limits{NoEscapedNUL: true}, `"\\u0000"`, Fits, ""},
 		{doubles, `[18446744073709551615, -9223372036854775808, 0.1, 1e300, "0.12345678901234567890"]`, Fits, ""},

@@ -59,7 +59,7 @@ type CopyLayout struct {
 	Replaces bool
 	// Schemaless means that a column which a scan does not list is NULL in all rows.
 	Schemaless bool
-	// Limits apply to all dates and numbers of a schemaless copy, whose types do not bound its values.
+	// Limits apply to all dates and numbers of a scanned copy, whose types do not bound its values.
 	Limits connectors.Limits
 	// KeepsDeleted means that the sink ignores deletes, and KeepsTruncated that it was told to ignore
 	// truncations. SkipsInserts means that it only changes the rows that the copy has.

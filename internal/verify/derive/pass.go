@@ -74,7 +74,8 @@ func (r *Route) newPass(partial bool) (p *pass, err error) {
 	p = &pass{Route: r, partial: partial, stores: map[*part]*keyed.Store{}}
 	p.replacesZeroDates = r.source.ReplacesZeroDates()
 	formats := convert.Config{Key: convert.JSON, Value: convert.CanalJSON, Rules: true}
-	if p.encoder, err = convert.NewEncoder(formats); err != nil {
+	p.encoder, err = convert.NewEncoder(formats)
+	if err != nil {
 		return nil, err
 	}
 	p.codec, err = change.NewCodec(convert.Config{})

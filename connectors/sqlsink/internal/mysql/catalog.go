@@ -84,7 +84,35 @@ func (m *mysqlDatabase) readColumns(
 			found[table][i].Astray = true
 		}
 	}
-	return found, nil
+	return found, m.markJSON(ctx, found, condition, args, keyOf)
+}
+
+// markJSON finds MariaDB's columns of the type json, which its catalog shows as longtext with a check.
+func (m *mysqlDatabase) markJSON(
+	ctx context.Context, found map[string][]sqldb.Column, condition string, args []any, keyOf func(string) string,
+) error {
+	candidates := map[[2]string]*sqldb.Column{}
+	for table, columns := range found {
+		for i, c := range columns {
+			if c.Text == "longtext" && strings.HasPrefix(c.Attributes, " COLLATE utf8mb4_bin ") {
+				candidates[[2]string{table, "json_valid(" + dialect{}.Column(c.Name) + ")"}] = &columns[i]
+			}
+		}
+	}
+	if !m.server.isMariaDB || len(candidates) == 0 {
+		return nil
+	}
+	checks, err := m.Texts(ctx, "SELECT table_name, check_clause FROM information_schema.check_constraints "+
+		"WHERE constraint_schema=DATABASE() AND "+condition, args...)
+	if err != nil && m.Judge(err) == sqldb.Passing { // otherwise only the server checks the values
+		return err
+	}
+	for _, check := range checks {
+		if c := candidates[[2]string{keyOf(check[0]), check[1]}]; c != nil {
+			c.IsJSON = true
+		}
+	}
+	return nil
 }
 
 // Unique implements sqldb.Database: ON DUPLICATE KEY takes whatever index there is. Without one

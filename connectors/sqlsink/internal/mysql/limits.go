@@ -38,7 +38,7 @@ func (m *mysqlDatabase) Limits(typ string) connectors.Limits {
 	case "float", "double":
 		return connectors.Limits{Finite: true}
 	case "json":
-		if m.server.isMariaDB { // only in a plan: its catalog calls the type longtext, and the server checks it
+		if m.server.isMariaDB {
 			return connectors.Limits{JSONDepth: misfit.MariaDBJSONDepth}
 		}
 		return connectors.Limits{
