@@ -51,7 +51,7 @@ func rowMappingOf(step definition.Step) *mapping.Mapping {
 
 // correctMappings orders the reloads of the tables whose results change.
 func correctMappings(ctx context.Context, p *stored.Pipeline, copies Copies) error {
-	var mapped, outdated []string
+	var mapped, outdated, doubtful []string
 	for _, source := range p.With(api.RoleSource) {
 		if source.AsSource().Records { // its rows cannot be read again
 			continue
@@ -62,13 +62,16 @@ func correctMappings(ctx context.Context, p *stored.Pipeline, copies Copies) err
 		}
 		for _, t := range survey.Tables {
 			name := t.Table.Database + "." + t.Table.Name
-			isMapped, isRetyped := followMappings(ctx, p, t.Table)
-			if isMapped {
+			effect, results := followMappings(ctx, p, t.Table), resultsWithState(p, t.Table)
+			if effect.isMapped {
 				mapped = append(mapped, name)
 			}
-			mapped = append(mapped, resultsWithState(p, t.Table)...)
-			if isRetyped {
+			mapped = append(mapped, results...)
+			if effect.isRetyped {
 				outdated = append(outdated, name)
+			}
+			if effect.readsTypedValues || len(results) > 0 {
+				doubtful = append(doubtful, name)
 			}
 		}
 	}
@@ -81,8 +84,11 @@ func correctMappings(ctx context.Context, p *stored.Pipeline, copies Copies) err
 	}
 	for _, proof := range proofs {
 		// A copy without differing keys has only replaced values, at which a reload would wait.
-		if proof.Result == api.ProofDifferent && len(proof.Keys) > 0 {
-			outdated = append(outdated, p.InputOf(proof.Table))
+		hasWrongRows := proof.Result == api.ProofDifferent && len(proof.Keys) > 0
+		// Behind some functions, no comparison can tell. Only a reload makes such a copy right for sure.
+		isUnproven := proof.Result == api.ProofUnknown || proof.Result == api.ProofPartial
+		if input := p.InputOf(proof.Table); hasWrongRows || isUnproven && slices.Contains(doubtful, input) {
+			outdated = append(outdated, input)
 		}
 	}
 	if len(outdated) > 0 && !p.Repairs() {
@@ -117,9 +123,25 @@ var formerlyUntyped = []value.Kind{
 	value.Decimal, value.Date, value.Time, value.DateTime, value.Interval, value.UUID, value.Address, value.Array,
 }
 
-// followMappings reports whether a copy of a table is behind a row mapping, and whether one of its
-// columns gets another type now.
-func followMappings(ctx context.Context, p *stored.Pipeline, t *record.Table) (isMapped, isRetyped bool) {
+// mappingEffect says how the row mappings before a table's copies may change them.
+type mappingEffect struct {
+	isMapped bool
+	// isRetyped means that a column gets another type now.
+	isRetyped bool
+	// readsTypedValues means that a mapping reads a column which it used to see as a double or as plain text.
+	readsTypedValues bool
+}
+
+// readsTypedValues reports whether a mapping reads a column whose values compute differently now.
+func readsTypedValues(m *mapping.Mapping, t *value.Table) bool {
+	return slices.ContainsFunc(m.Usage().Read, func(name string) bool {
+		typ := t.TypeOf(name, 0)
+		return typ != nil && (slices.Contains(formerlyUntyped, typ.Kind) || typ.Kind == value.Instant ||
+			typ.IsPadded || typ.Collation.Folds())
+	})
+}
+
+func followMappings(ctx context.Context, p *stored.Pipeline, t *record.Table) (effect mappingEffect) {
 	name := t.Database + "." + t.Name
 	for _, sink := range p.With(api.RoleTarget) {
 		types := value.TableOf(t)
@@ -128,7 +150,8 @@ func followMappings(ctx context.Context, p *stored.Pipeline, t *record.Table) (i
 			if m == nil || !p.Copies(sink, name) || !step.Applies(name) {
 				continue
 			}
-			isMapped = true
+			effect.isMapped = true
+			effect.readsTypedValues = effect.readsTypedValues || readsTypedValues(m, types)
 			_, results := m.Check(types)
 			if results == nil {
 				continue
@@ -137,11 +160,13 @@ func followMappings(ctx context.Context, p *stored.Pipeline, t *record.Table) (i
 			types = &value.Table{Source: types.Source, Name: types.Name}
 			for _, c := range results {
 				types.Names, types.Types = append(types.Names, c.Name), append(types.Types, c.Type)
-				isRetyped = isRetyped || c.Type != nil && slices.Contains(formerlyUntyped, c.Type.Kind) && !kept[c.Name]
+				if c.Type != nil && slices.Contains(formerlyUntyped, c.Type.Kind) && !kept[c.Name] {
+					effect.isRetyped = true
+				}
 			}
 		}
 	}
-	return isMapped, isRetyped
+	return effect
 }
 
 // keptColumns names the results that have always kept their types, because the mapping leaves them in
