@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/format/value"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/expansion"
 	"github.com/millrace/millrace/internal/pipeline/stored"
@@ -166,12 +167,14 @@ func (p answerCheck) noteDifferences(rules *sourceRules) {
 }
 
 // noteDays names the instants whose days depend on the reader's time zone. Only ClickHouse has
-// types with a zone.
+// types with a zone, and only for zones with known rules.
 func (p answerCheck) noteDays() {
 	byZone := map[string][]string{}
 	for _, c := range p.columns {
 		isInstant := c.Family == record.FamilyInstant || c.Family == record.FamilyTimestamp
-		if isInstant && c.table.Zone != "" && !strings.Contains(c.targetType(), "DateTime") {
+		_, unknownZone := value.SourceOf(c.table).Location()
+		followsZone := unknownZone == nil && strings.Contains(c.targetType(), "DateTime")
+		if isInstant && c.table.Zone != "" && !followsZone {
 			byZone[c.table.Zone] = append(byZone[c.table.Zone], c.fullName())
 		}
 	}
