@@ -69,7 +69,7 @@ type TargetPlan struct {
 // ColumnPlan describes the target of one column.
 type ColumnPlan struct {
 	Name, SourceType, TargetType string
-	// Loss names what the copy loses whatever the values are, as for a column that is left out.
+	// Loss describes a loss that does not depend on the values, as for a column that is left out.
 	Loss string
 	// Limits describes the values that the column holds. The plan looks for others in the source.
 	Limits Limits

@@ -122,7 +122,9 @@ func newSpec() *configdef.Spec {
 			Group:      file,
 			DependsOn:  []string{Layout},
 			Example:    "Asia/Shanghai",
-			Doc:        "Time zone of the times in file.path.format. Dates and times without a zone stay unchanged; those include MongoDB's times, which are in UTC. Not set: in a pipeline the zone of the source, otherwise UTC.",
+			Doc: "Time zone of the times in file.path.format. Dates and times without a zone stay " +
+				"unchanged; those include MongoDB's times, which are in UTC. " +
+				"Not set: in a pipeline the zone of the source, otherwise UTC.",
 		},
 		{
 			Name:       AddFields,
@@ -245,7 +247,8 @@ func settingsOf(v configdef.Values) (settings, error) {
 		return s, configdef.Errorf("%s: %w", configdef.Ref(Layout), err)
 	}
 	zone := cmp.Or(v.String(TimeZone), "UTC")
-	if s.layout.zone, err = time.LoadLocation(zone); err != nil {
+	s.layout.zone, err = time.LoadLocation(zone)
+	if err != nil {
 		return s, fmt.Errorf("%s: %w", TimeZone, err)
 	}
 	if s.layout.field = v.String(TimeField); v.String(Layout) != defaultLayout {

@@ -348,7 +348,8 @@ func (n *snapshot) register(ctx context.Context, k *chunk) error {
 func (n *snapshot) deliver(ctx context.Context, k *chunk) (err error) {
 	count := len(k.docs)
 	coll := n.client.Database(k.coll.db).Collection(k.coll.name)
-	if k.mayNeedTypedKeys, err = n.set.mayNeedTypedKeys(ctx, coll, k.docs); err != nil {
+	k.mayNeedTypedKeys, err = n.set.mayNeedTypedKeys(ctx, coll, k.docs)
+	if err != nil {
 		return err
 	}
 	if k.at, err = n.now(ctx); err != nil {

@@ -57,7 +57,7 @@ type history struct {
 	// databases has their collations, which a CREATE TABLE without one takes over.
 	databases map[string]string
 	defaults  defaultCollations
-	// serverCollation is what the session gives a new database that names none.
+	// serverCollation is the session's default for a new database.
 	serverCollation string
 	lookup          func(tableID) (*catalogTable, error)
 	// known are the tables that need no lookup.

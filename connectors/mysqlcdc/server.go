@@ -65,7 +65,8 @@ func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, cdc.Refus
 	if err != nil {
 		return nil, nil, err
 	}
-	if info.dialect, err = c.dialect(ctx, info.flavor); err != nil {
+	info.dialect, err = c.dialect(ctx, info.flavor)
+	if err != nil {
 		return nil, nil, err
 	}
 	var problems cdc.Refusals

@@ -16,7 +16,7 @@ import (
 
 // MariaDB logs the history of a table WITH SYSTEM VERSIONING like its rows. Each row has the end of
 // its period, which is the end of time for a current row. A DELETE only sets that end. The source
-// copies the current rows, which are those that a plain SELECT returns.
+// copies the current rows, as a plain SELECT returns them.
 
 // implicitRowEnd is the period's column in a table that declares none. Only the log has it, and
 // before it the column of the period's start.

@@ -81,7 +81,7 @@ type document struct {
 	zeroDates, numbers int64
 }
 
-// valueRules say what becomes of the values that no field can search.
+// valueRules decide how a document stores the values that no field can search.
 type valueRules struct {
 	// analytics stores NaN and infinite numbers as text.
 	analytics bool

@@ -465,7 +465,7 @@ type PlannedColumn struct {
 	Name       string `json:"name"`
 	SourceType string `json:"source_type"`
 	TargetType string `json:"target_type"`
-	// Loss names what the copy loses, such as values of the source that the target replaces.
+	// Loss describes the copy's losses, such as values of the source that the target replaces.
 	Loss string `json:"loss,omitempty"`
 }
 

@@ -34,7 +34,8 @@ func encodeArray(array value.Value) ([]byte, error) {
 		case value.Null:
 		case value.Array:
 			f.Type = arrayType
-			if f.Value, err = encodeArray(item); err != nil {
+			f.Value, err = encodeArray(item)
+			if err != nil {
 				return nil, err
 			}
 		default:
@@ -75,12 +76,14 @@ func decodeArray(t *value.Type, encoded []byte, dimensions int) (value.Value, er
 		switch {
 		case f.Type == change.Null:
 		case f.Type == arrayType:
-			if items[i], err = decodeArray(t, f.Value, dimensions-1); err != nil {
+			items[i], err = decodeArray(t, f.Value, dimensions-1)
+			if err != nil {
 				return value.Value{}, err
 			}
 		default:
 			// The error of Parse would show the item, which may be protected.
-			if items[i], err = t.Item.Parse(string(f.Value)); err != nil || !mayBeItem(f, t.Item) {
+			items[i], err = t.Item.Parse(string(f.Value))
+			if err != nil || !mayBeItem(f, t.Item) {
 				return value.Value{}, fmt.Errorf("item %d is not %v", i+1, t.Item.Kind)
 			}
 		}

@@ -122,7 +122,8 @@ func (c *changeCall) importValues(p pending, r *transformv1.ChangeResult) (err e
 			if f.Type != arrayType && p.exported.columns[f.Name] == nil {
 				continue
 			}
-			if row[at], err = p.exported.importField(c.codec, f); err != nil {
+			row[at], err = p.exported.importField(c.codec, f)
+			if err != nil {
 				return err
 			}
 		}

@@ -125,7 +125,7 @@ func compare(in *binding, a, b ref.Val) (int, error) {
 	return in.source.Compare(x, y)
 }
 
-// nullRule says what == makes of NULL.
+// nullRule says how == treats NULL.
 type nullRule bool
 
 const (

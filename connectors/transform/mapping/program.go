@@ -18,7 +18,7 @@ import (
 // bindingName is the variable with the binding of the current table. Only operations read it.
 const bindingName = "@binding"
 
-// binding has what the types of one table mean for an expression.
+// binding is an expression's result of the type check for one table.
 type binding struct {
 	table  *value.Table
 	source value.Source

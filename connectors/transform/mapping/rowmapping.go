@@ -95,7 +95,8 @@ func compileRows(text string, costMax uint64) (*Mapping, error) {
 	m.uncountedBytes = bytesWithinCost(checked.NativeRep().Expr(), text, costMax)
 	m.expression = newExpression(env, checked, true)
 	if m.uncountedBytes > 0 {
-		if m.uncounted, err = m.expression.program(env, 0); err != nil {
+		m.uncounted, err = m.expression.program(env, 0)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/internal/format/value"
 )
 
-// shape is what is known of an expression's results for all rows of a table. The zero value knows
+// shape describes an expression's results for all rows of a table. The zero value knows
 // nothing, and fits everywhere.
 type shape struct {
 	// typ is the type of a value that a column can hold, or nil.

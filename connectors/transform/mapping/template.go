@@ -321,7 +321,7 @@ func showPartial(args ...ref.Val) ref.Val {
 	return show(args...)
 }
 
-// holds is as in SQL: what compares with null is not true.
+// holds evaluates a condition as SQL does: a comparison with null is not true.
 func holds(v ref.Val) ref.Val {
 	if err, failed := v.(*types.Err); failed && !isOpenError(err) {
 		return err

@@ -346,7 +346,8 @@ func (c *typeChecker) apply(name string, op operation, operands []shape) shape {
 	var examples [3]ref.Val
 	isConstant := true
 	for i := range operands {
-		if examples[i] = operands[i].example(); examples[i] == nil {
+		examples[i] = operands[i].example()
+		if examples[i] == nil {
 			return c.resultByName(name)
 		}
 		isConstant = isConstant && operands[i].constant != nil

@@ -37,7 +37,8 @@ func TestStepsOfRelease6GetRightResults(t *testing.T) {
 	}
 	check(t, u.applySpec(spec))
 	u.wait("p")
-	const results = `SELECT concat_ws(' ', (SELECT count(*) FROM copies.filtered), (SELECT count(in_name) FROM copies.orders),
+	const results = `SELECT concat_ws(' ', (SELECT count(*) FROM copies.filtered),
+		(SELECT count(in_name) FROM copies.orders),
 		(SELECT count(*) FROM copies.totals), (SELECT group_concat(data_type ORDER BY column_name)
 		FROM information_schema.columns WHERE table_schema='copies' AND table_name='picked' AND column_name LIKE 'p%'))`
 	u.requireRows(results, "60 30 2 longtext,double")

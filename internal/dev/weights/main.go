@@ -75,11 +75,13 @@ func (t table) write(ctx context.Context) error {
 	}
 	defer db.Close()
 	var file value.WeightFile
-	if file.Runs, err = t.readRuns(ctx, db); err != nil {
+	file.Runs, err = t.readRuns(ctx, db)
+	if err != nil {
 		return err
 	}
 	if t.isMariaDB() { // MySQL has no contractions in these collations
-		if file.Contractions, err = t.readContractions(ctx, db); err != nil {
+		file.Contractions, err = t.readContractions(ctx, db)
+		if err != nil {
 			return err
 		}
 	}

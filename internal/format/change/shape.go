@@ -66,7 +66,8 @@ func (o *output) convert(from *Change, r *Result, row record.Row, notes *memory)
 			given = from.Row.Get(f.Name)
 		}
 		var err error
-		if columns[i], row[i], err = o.fit(f, given, notes.declared[f]); err != nil {
+		columns[i], row[i], err = o.fit(f, given, notes.declared[f])
+		if err != nil {
 			return nil, nil, err
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/millrace/millrace/internal/format/value"
 )
 
-// canalRules is the member "rules" of a Canal message. It has what steps need to compare values as
-// the source does, and what mysqlType lacks. It is in each message, because a retry or a replay can
+// canalRules is the member "rules" of a Canal message. Steps need it to compare values as the
+// source does, because mysqlType lacks these rules. It is in each message, because a retry or a replay can
 // begin at any one. Later releases read it: only add fields.
 type canalRules struct {
 	Dialect record.Dialect `json:"dialect,omitempty"`

@@ -53,7 +53,7 @@ func (t *Type) readItem(text string) Value {
 	return t.Read(text)
 }
 
-// currencySigns removes what PostgreSQL prints around the digits of money.
+// currencySigns removes the signs and separators that PostgreSQL prints in money.
 var currencySigns = strings.NewReplacer("$", "", ",", "")
 
 func (v Value) jsonItems() ([]Value, error) {

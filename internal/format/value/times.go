@@ -80,7 +80,7 @@ func compareDays(a, b Value) int {
 	return strings.Compare(a.oddText(), b.oddText())
 }
 
-// clockAt returns what the source's clocks show at an instant.
+// clockAt returns the source's local time at an instant.
 func (s Source) clockAt(instant int64) (int64, error) {
 	zone, err := s.Location()
 	if err != nil {

@@ -87,7 +87,8 @@ func (j *joiner) matchParts(ctx context.Context) error {
 	matchings := make([]change.Matching, len(j.parts))
 	for i, p := range j.parts {
 		var err error
-		if matchings[i], err = change.NewMatching(j.root.types, p.RootOn, p.rows.types, p.On); err != nil {
+		matchings[i], err = change.NewMatching(j.root.types, p.RootOn, p.rows.types, p.On)
+		if err != nil {
 			return fmt.Errorf("cannot join %s: %w", p.Name, err)
 		}
 		p.setMatching(matchings[i])
@@ -182,7 +183,7 @@ func (a *aggregator) matchGroups(ctx context.Context) error {
 	})
 }
 
-// correctGroup writes the result of a spelling's new group, or deletes the one that it had alone.
+// correctGroup writes the result of a spelling's new group, or deletes the spelling's former result.
 func (a *aggregator) correctGroup(ctx context.Context, key string, t *totals, formerID string) error {
 	spellings := a.spellingsOf(key, t)
 	if formerID == "" && len(spellings) == 1 {
