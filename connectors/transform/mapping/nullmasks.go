@@ -25,33 +25,44 @@ func (in *binding) chooseBranch(id int64, condition ref.Val) ref.Val {
 	return isTrue(in, condition, nil, nil)
 }
 
-// negatesWithoutNullTest reports whether a condition has != or !, and never mentions null.
-func negatesWithoutNullTest(condition ast.Expr) bool {
-	negates, testsNull := false, false
+// negates reports whether a condition has ! or !=, apart from != null. A test for null elsewhere in
+// the condition proves nothing, because it may be about another column.
+func negates(condition ast.Expr) (found bool) {
 	ast.PreOrderVisit(condition, ast.NewExprVisitor(func(e ast.Expr) {
-		name := loweredName(e)
-		negates = negates || name == operators.NotEquals || name == operators.LogicalNot
-		testsNull = testsNull || isNullLiteral(e)
+		switch loweredName(e) {
+		case operators.NotEquals:
+			found = found || !slices.ContainsFunc(e.AsCall().Args(), isNullLiteral)
+		case operators.LogicalNot:
+			found = true
+		}
 	}))
-	return negates && !testsNull
+	return found
+}
+
+// isCalculation reports whether a result is a computed number or time. A mask is a constant or a text.
+func (s shape) isCalculation() bool {
+	return s.constant == nil && s.typ != nil && (s.typ.Kind.IsNumber() || s.typ.Kind.HasDay())
 }
 
 // noteGuard takes a choice with its two results, and returns the shape of its value.
 func (c *typeChecker) noteGuard(condition ast.Expr, first, last shape) shape {
 	result := either(first, last)
-	if !negatesWithoutNullTest(condition) {
+	if !negates(condition) {
 		return result
 	}
 	shown := last.members
 	if last.constant == types.True {
 		shown = c.variables[0].members
 	}
-	isHidden := func(m namedShape) bool { return m.isPassed && m.column != first.member(m.name).column }
+	isHidden := func(m namedShape) bool {
+		other := first.member(m.name)
+		return m.isPassed && m.column != other.column && !other.isCalculation()
+	}
 	dropsRow := first.constant == types.False || first.constant == types.NullValue
 	if (dropsRow || first.members != nil) && slices.ContainsFunc(shown, isHidden) && c.isRowResult {
 		c.in.guards = append(c.in.guards, condition.ID())
 	}
-	if last.isPassed && first.column == "" {
+	if last.isPassed && first.column == "" && !first.isCalculation() {
 		result.guard, result.guarded = condition.ID(), last.column
 	}
 	return result
