@@ -17,8 +17,9 @@ import (
 
 // For analytics, Parquet files have lists and decimals where others have text.
 
-// A number without a precision begins with numericScale fraction digits. Engines add the scales of
-// two factors, so that leaves 20 whole digits in their product. The column grows as its values need.
+// A number with too many digits, or without a precision, begins with numericScale fraction digits.
+// Engines add the scales of two factors, so that leaves 20 whole digits in their product. The column
+// grows as its values need.
 // It begins with only numericWhole whole digits, because a reader gives several files one type of 38
 // digits, and rounds if their whole and fraction digits together exceed that.
 const numericWhole, numericScale, numericScaleMax = 18, 9, most - numericWhole
@@ -37,7 +38,7 @@ func analyticTypeOf(c *record.Column) ctype {
 	case item != nil:
 		typ = analyticTypeOf(item)
 		typ.Kind, typ.Item = kindList, typ.Kind
-	case c.Family == record.FamilyNumeric:
+	case tables.ExceedsDigits(c, most):
 		typ = decimal(numericWhole, numericScale)
 	case typ.Kind == kindDecimal && typ.Precision > narrowest:
 		typ.Precision = most // DuckDB multiplies shorter ones within 18 digits
@@ -50,7 +51,7 @@ func (t ctype) item() ctype { return ctype{Kind: t.Item, Precision: t.Precision,
 
 // grows reports whether a column's type depends on the digits of its values.
 func grows(c *record.Column, typ ctype) bool {
-	return (typ.Kind == kindDecimal || typ.Item == kindDecimal) && tables.IsNumeric(c)
+	return (typ.Kind == kindDecimal || typ.Item == kindDecimal) && tables.ExceedsDigits(c, most)
 }
 
 // grownFor returns the type that a growing column needs for a value. It stays as it is if no decimal

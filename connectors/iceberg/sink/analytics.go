@@ -41,7 +41,7 @@ func analyticTypeOf(c *record.Column) iceberg.Type {
 	switch item := tables.ArrayItem(c); {
 	case item != nil:
 		return &iceberg.ListType{Element: analyticTypeOf(item)}
-	case c.Family == record.FamilyNumeric:
+	case tables.ExceedsDigits(c, decimalDigits):
 		return decimal(decimalDigits, numericScale)
 	case c.Family == record.FamilyDecimal && c.Length > 9 && c.Length < decimalDigits:
 		return decimal(decimalDigits, c.Scale) // DuckDB multiplies shorter ones within 18 digits

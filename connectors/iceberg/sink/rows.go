@@ -100,7 +100,8 @@ func (p *plan) valueError(to *column, err error) error {
 	declared := p.src.Database != "" || !c.Guessed
 	_, isDecimal := decimalIn(to.typ)
 	// PostgreSQL's numeric has NaN also with a precision.
-	mayExceed := tables.IsNumeric(c) || c.Family == record.FamilyDecimal && !differs(to.typ, typeOf(c))
+	mayExceed := tables.ExceedsDigits(c, decimalDigits) ||
+		c.Family == record.FamilyDecimal && !differs(to.typ, typeOf(c))
 	switch {
 	case errors.Is(err, errType), errors.Is(err, errNoField):
 	case errors.Is(err, errDate) && !to.key:

@@ -22,7 +22,7 @@ func (ch typeChooser) mayGrow(src *record.Table, c *record.Column, typ iceberg.T
 		return false
 	}
 	if _, isDecimal := decimalIn(typ); isDecimal {
-		return ch.analytics && tables.IsNumeric(c)
+		return ch.analytics && tables.ExceedsDigits(c, decimalDigits)
 	}
 	hasFractions := c.Family == record.FamilyFloat || c.Family == record.FamilyDouble || c.Family == record.FamilyNumeric
 	return hasFractions && (typ.Equals(iceberg.Int32Type{}) || typ.Equals(iceberg.Int64Type{}))

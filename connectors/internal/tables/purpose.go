@@ -45,6 +45,14 @@ func ArrayItem(c *record.Column) *record.Column {
 	return &textItem
 }
 
+// ExceedsDigits reports whether a column's numbers, or those of its arrays, may have more digits.
+func ExceedsDigits(c *record.Column, digits int) bool {
+	if item := ArrayItem(c); item != nil {
+		c = item
+	}
+	return c.Family == record.FamilyNumeric || c.Family == record.FamilyDecimal && c.Length > digits
+}
+
 // IsNumeric reports whether a column holds numbers without a precision, or arrays of them.
 func IsNumeric(c *record.Column) bool {
 	item := ArrayItem(c)

@@ -96,6 +96,9 @@ func TestAnalytics(t *testing.T) {
 func testAnalytics(t *testing.T, kind string, changes bool) {
 	source := postgresDatabase(t, "REPLICATION")
 	execute(t, source.db, fmt.Sprintf(linesBefore, cmp.Or(map[string]string{"chdb": "38,18"}[kind], "18,4")))
+	if kind == "iceberg" || kind == "files" { // their decimals have 38 digits
+		execute(t, source.db, "ALTER TABLE line ALTER qty TYPE numeric(65,30)")
+	}
 	tg, n := newTarget(t, kind, source), startNode(t)
 	create, file := []string{"create", "shop", "--from", source.url(), "--to", tg.url}, analyticsFile(t, source, tg, "")
 	if changes {

@@ -248,6 +248,19 @@ func (s Source) Bound(op Operator, a, b, result *Type) *Type {
 		return Plain(Decimal)
 	}
 	scale = min(scale, s.scaleMax())
+	return boundedDecimal(whole, scale, max(a.Digits, b.Digits))
+}
+
+// Parquet and Iceberg have decimals of portableDigits. The digits of a few factors add up to more,
+// although hardly any result needs over portableWholeMin whole digits.
+const portableDigits, portableWholeMin = 38, 18
+
+// boundedDecimal returns the type for the results of operands with so many digits. It stays within
+// portableDigits if they do. A step widens its column for a larger result.
+func boundedDecimal(whole, scale, operandDigits int) *Type {
+	if operandDigits <= portableDigits && portableDigits-scale >= portableWholeMin {
+		whole = min(whole, portableDigits-scale)
+	}
 	return &Type{Kind: Decimal, Digits: whole + scale, Scale: scale}
 }
 
@@ -256,5 +269,5 @@ func (t *Type) RoundedTo(scale int) *Type {
 	if t.Digits == 0 {
 		return Plain(Decimal)
 	}
-	return &Type{Kind: Decimal, Digits: t.Digits - t.Scale + 1 + scale, Scale: scale}
+	return boundedDecimal(t.Digits-t.Scale+1, scale, t.Digits-t.Scale+scale)
 }
