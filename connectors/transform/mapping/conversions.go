@@ -59,8 +59,9 @@ var typedFunctions = map[string]typedFunction{
 	"contains": finder(strings.Contains), "startsWith": finder(strings.HasPrefix), "endsWith": finder(strings.HasSuffix),
 	"trim": keepCollation, "lowerAscii": keepCollation, "upperAscii": keepCollation, "substring": keepCollation,
 	"replace": keepCollation, "split": keepCollation,
-	"getFullYear": timeField, "getMonth": timeField, "getDate": timeField, "getDayOfMonth": timeField,
-	"getDayOfWeek": timeField, "getDayOfYear": timeField, "getHours": hours, "getMinutes": timeField,
+	"getFullYear": dayField(0, 0), "getMonth": dayField(1, -1), "getDate": dayField(2, 0),
+	"getDayOfMonth": dayField(2, -1),
+	"getDayOfWeek":  calendarField, "getDayOfYear": calendarField, "getHours": hours, "getMinutes": timeField,
 	"getSeconds": timeField, "getMilliseconds": timeField,
 }
 
@@ -258,12 +259,34 @@ func timeField(in *binding, v value.Value, zone, _ ref.Val, own operation) ref.V
 		}
 		return nil
 	}
+	if _, clock, isOdd := v.OddDay(); isOdd {
+		v = clock
+	}
 	t, err := v.Time()
 	if err != nil {
 		return types.WrapErr(err)
 	}
 	_, offset := t.Zone()
 	return own(in, types.Timestamp{Time: t.UTC().Add(time.Duration(offset) * time.Second)}, nil, nil)
+}
+
+// dayField is timeField for the year, month or day, which MySQL also reads from a date such as
+// 0000-00-00. at is the field's index in value.Value.OddDay. shift is -1 if CEL counts it from 0.
+func dayField(at, shift int) typedFunction {
+	return func(in *binding, v value.Value, zone, _ ref.Val, own operation) ref.Val {
+		if day, _, isOdd := v.OddDay(); isOdd {
+			return types.Int(day[at] + shift)
+		}
+		return timeField(in, v, zone, nil, own)
+	}
+}
+
+// calendarField is timeField for the fields that are NULL for a date that no calendar has.
+func calendarField(in *binding, v value.Value, zone, _ ref.Val, own operation) ref.Val {
+	if _, _, isOdd := v.OddDay(); isOdd {
+		return types.NullValue
+	}
+	return timeField(in, v, zone, nil, own)
 }
 
 // hours is timeField, but MySQL's TIME can have more than 23 hours.

@@ -49,10 +49,15 @@ func TestRowOperators(t *testing.T) {
 		`row.none != 5`: "NULL boolean", `before.none != 5`: "true boolean", `row.none in [null, 1]`: "true boolean",
 		`{"DE": "Germany"}[row.land]`: "Germany longtext", `row.land in {"DE": 1}`: "true boolean",
 		`[row.land].exists(l, l.upperAscii() + " " == "de")`: "true boolean", `bytes(row.land) == b"DE"`: "false boolean",
-		`row.turkish == "I"`: "the rules of the collation utf8mb4_turkish_ci are unknown", `row.land == 5`: "cannot compare an integer and text",
-		`row.born < "1985-01-01" && row.born > "1984-12-31"`: "true boolean",
-		`row.placed.startsWith("2024-08-01 09")`:             "true boolean",
-		`timestamp(row.placed)`:                              "2024-08-01T02:00:00Z timestamp(6) with time zone", `date(row.at)`: "2024-04-01 date",
+		`row.turkish == "I"`:                "the rules of the collation utf8mb4_turkish_ci are unknown",
+		`string(bytes(row.turkish)) == "I"`: "false boolean",
+		`row.born.getFullYear() + row.born.getMonth() + row.born.getDate()`: "1984 bigint",
+		`row.born.getDayOfWeek()`:                               "NULL bigint",
+		`row.price * row.n * row.price * row.price * row.price`: "83.95230000 decimal(38,8)",
+		`row.land == 5`:                                         "cannot compare an integer and text",
+		`row.born < "1985-01-01" && row.born > "1984-12-31"`:    "true boolean",
+		`row.placed.startsWith("2024-08-01 09")`:                "true boolean",
+		`timestamp(row.placed)`:                                 "2024-08-01T02:00:00Z timestamp(6) with time zone", `date(row.at)`: "2024-04-01 date",
 		`row.at.getHours("UTC")`: "20 bigint", `timestamp(row.placed + "Z") == timestamp("2024-08-01T09:00:00Z")`: "true boolean",
 		`row.flag && row.flag == true`: "true boolean", `row.tags.filter(t, t != null)`: "{a} text[]",
 		`row.doc.n * 2`: "3.00 numeric", `row.doc.other.member`: "NULL", `row.land.name`: "text has no members",
@@ -89,7 +94,7 @@ func TestRowOperators(t *testing.T) {
 
 func TestNullDoesNotUnmask(t *testing.T) {
 	t.Parallel()
-	c := changeOf(columns.DialectPostgres, "consent|boolean|NULL", "email|text|a@b")
+	c := changeOf(columns.DialectPostgres, "consent|boolean|NULL", "email|text|a@b", "n|integer|3")
 	for text, fails := range map[string]bool{
 		`row.consent != true ? row.change("email", "*") : row`:                        true,
 		`!row.consent ? row.without("email") : keep`:                                  true,
@@ -101,6 +106,11 @@ func TestNullDoesNotUnmask(t *testing.T) {
 		`row.consent != true ? row.with({"new": 1}) : row`:                            false,
 		`row.with({"new": row.consent != true ? "*" : row.email})`:                    false,
 		`row.with({"new": row.consent != true ? false : true})`:                       false,
+		`row.email != null && row.consent != true ? row.change("email", "*") : row`:   true,
+		`row.consent != null && row.consent != true ? drop : keep`:                    false,
+		`row.consent != true ? row.change("n", 0) : row`:                              true,
+		`row.consent != true ? row.with({"n": row.n * 2}) : row`:                      false,
+		`row.with({"n": row.consent != true ? row.n * 0.9 : row.n})`:                  false,
 		`row.consent != true`: false,
 	} {
 		m, err := Compile(text, 1000)

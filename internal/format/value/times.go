@@ -68,6 +68,18 @@ func (v Value) oddText() string {
 	return fmt.Sprintf("%s-%s-%s %011d", m[1], m[2], m[3], clock)
 }
 
+// OddDay returns the year, month and day of a date that no calendar has, and its Time of day.
+func (v Value) OddDay() (day [3]int, clock Value, isOdd bool) {
+	if !v.isOddDay {
+		return day, clock, false
+	}
+	m := oddDay.FindStringSubmatch(v.text)
+	for i := range day {
+		day[i], _ = strconv.Atoi(m[i+1]) // the pattern has only digits
+	}
+	return day, Plain(Time).Read(cmp.Or(m[4], "00:00:00")), true
+}
+
 func compareDays(a, b Value) int {
 	switch {
 	case a.n != b.n || !a.isOddDay && !b.isOddDay:
@@ -113,6 +125,9 @@ func (t *Type) convertDay(v Value) (_ Value, err error) {
 	switch {
 	case v.isOddDay:
 		v.typ = t
+		if t.Kind == Date {
+			v.text = v.text[:len(time.DateOnly)]
+		}
 		return v, nil
 	case v.isInfinite():
 		return Value{typ: t, n: v.n}, nil
