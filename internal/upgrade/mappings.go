@@ -170,7 +170,8 @@ func followMappings(ctx context.Context, p *stored.Pipeline, t *record.Table) (e
 }
 
 // keptColumns names the results that have always kept their types, because the mapping leaves them in
-// the row, or only renames them. A mapping without the table's types gives only these an origin.
+// the row, only renames them, or overwrites them. A mapping without the table's types gives the
+// first two an origin.
 func keptColumns(ctx context.Context, m *mapping.Mapping, t *value.Table) map[string]bool {
 	given := &mapping.Change{Op: "insert", Table: t.Name}
 	for i, name := range t.Names {
@@ -184,9 +185,9 @@ func keptColumns(ctx context.Context, m *mapping.Mapping, t *value.Table) map[st
 			return !isKnown || slices.Contains(changed, c.Name)
 		})
 	}
-	kept := map[string]bool{}
+	kept, written := map[string]bool{}, m.Usage().Written()
 	for _, c := range results {
-		kept[c.Name] = c.Origin != nil
+		kept[c.Name] = c.Origin != nil || slices.Contains(written, c.Name) && t.TypeOf(c.Name, 0) != nil
 	}
 	return kept
 }

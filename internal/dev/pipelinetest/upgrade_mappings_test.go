@@ -29,7 +29,7 @@ func TestStepsOfRelease6GetRightResults(t *testing.T) {
 	spec.Tables, spec.Steps = nil, []api.PipelineStep{
 		{Tables: []string{"filtered"}, Mapping: `row.placed >= "2024-08-01 12:00:00"`},
 		{Tables: []string{"picked"}, Mapping: `{"id": row.id, "price": row.price, "placed": row.placed}`},
-		{Tables: []string{"masked"}, Mapping: `row.change("land", "**")`},
+		{Tables: []string{"masked"}, Mapping: `row.change("land", "**").change("price", 0)`},
 		{Sum: &api.PipelineSum{Table: "orders", By: []string{"land"}, Into: "totals"}},
 		{Join: &api.PipelineJoin{Table: "orders", With: map[string]api.JoinPart{
 			"in": {Table: "lands", On: "land=code", Columns: []string{"name"}},
