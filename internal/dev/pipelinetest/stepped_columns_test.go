@@ -2,6 +2,7 @@ package pipelinetest
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/internal/dev/testkit"
@@ -30,5 +31,37 @@ INSERT INTO items VALUES (1, 'low', 'high', 'x')`)
 	check(t, target.db.QueryRowContext(t.Context(), "SELECT concat(code, code2) FROM items").Scan(&got))
 	if got != "lowhigh" {
 		t.Errorf("the copy has %q", got)
+	}
+}
+
+func TestPlanFollowsValuesThroughSteps(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	n, source, target := startNode(t), sourceServer(t, "mariadb")(t), newTarget(t, "postgres", nil).sql
+	execute(t, source.db, `CREATE TABLE people (id int PRIMARY KEY, dob date, land char(2)) CHARSET utf8mb4;
+INSERT INTO people VALUES (1, '1985-00-00', 'de')`)
+	file := func(config, mapping string) string {
+		return fmt.Sprintf("{pipeline: app, sources: [{url: %q, config: {%s}}], steps: [{mapping: %q}], "+
+			"targets: [{url: %q}]}", source.url(), config, mapping, target.url())
+	}
+	plan := func(text string) string {
+		cmd := n.pipeline("plan", "-f", "-")
+		cmd.Stdin = strings.NewReader(text)
+		out, _ := cmd.CombinedOutput() // a refusal gives an exit code
+		return strings.Join(strings.Fields(string(out)), " ")
+	}
+	expectTexts(t, plan(file("", `row.rename("dob", "born")`)), "Column dob of table", "a date that no calendar has")
+	if out := plan(file("", `row.change("dob", "1900-01-01")`)); strings.Contains(out, "no calendar has") {
+		t.Errorf("the plan warns of a value that the step replaces: %s", out)
+	}
+
+	const otherFormat = "value.converter: debezium-json"
+	answer, err := n.applyAnswer(file(otherFormat, `row.land == "DE"`))
+	if err == nil {
+		t.Fatalf("the plan accepts a comparison without its collation: %s", answer)
+	}
+	expectTexts(t, strings.Join(strings.Fields(answer), " "), "format has no collations", "bytes(")
+	if out := plan(file(otherFormat, `bytes(row.land) == bytes("de")`)); strings.Contains(out, "no collations") {
+		t.Errorf("the plan refuses the form that it has named: %s", out)
 	}
 }

@@ -380,7 +380,8 @@ var pipelineShards = []suite{
 	},
 	{
 		name: "edge-values", subject: "the edge values of each type of a source, in each table target",
-		tests: selection{pipelinetest: "TestEdgeValues TestPlanChecksColumnsBehindSteps"},
+		tests: selection{pipelinetest: `
+			TestEdgeValues TestPlanChecksColumnsBehindSteps TestPlanFollowsValuesThroughSteps`},
 	},
 	{
 		name: "cutover", subject: "the cut-over and its checks",

@@ -1,6 +1,7 @@
 package value
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/millrace/millrace/connectors/record"
@@ -41,4 +42,38 @@ func (t *Table) TypeOf(name string, near int) *Type {
 		return nil
 	}
 	return t.Types[near]
+}
+
+// WithoutRules returns the table as a reader sees it that gets no collations and no time zone.
+func (t *Table) WithoutRules() *Table {
+	return t.withRules("", func(*Collation) *Collation { return nil })
+}
+
+// WithUnknownRules returns a table on which each operation fails whose result WithoutRules would
+// change. Trailing blanks alone do not count.
+func (t *Table) WithUnknownRules() *Table {
+	zone := t.Zone
+	if zone != "" {
+		zone = "(" + zone + ")" // no zone has such a name
+	}
+	return t.withRules(zone, func(c *Collation) *Collation {
+		if c == nil || len(c.levels) == 0 && !c.lowersCase {
+			return c
+		}
+		name := cmp.Or(c.name, "citext")
+		return cachedCollation("unknown "+name, func() *Collation { return &Collation{name: name, isUnknown: true} })
+	})
+}
+
+func (t *Table) withRules(zone string, replace func(*Collation) *Collation) *Table {
+	out := *t
+	out.Zone, out.Types = zone, slices.Clone(t.Types)
+	for i, own := range t.Types {
+		if own != nil {
+			other := *own
+			other.Zone, other.Collation, other.computed = zone, replace(own.Collation), nil
+			out.Types[i] = &other
+		}
+	}
+	return &out
 }

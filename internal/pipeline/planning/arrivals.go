@@ -28,6 +28,9 @@ type arrival struct {
 	connectors.SurveyedTable
 	// isGuess is set if a function or a transform may give the target other columns.
 	isGuess bool
+	// origins has the source's name of each column that passes the steps. It is nil if their result is
+	// the source's table.
+	origins map[string]string
 }
 
 // arrivalOf returns a table behind the steps of a target. Where their result is unknown, the source's
@@ -45,7 +48,10 @@ func (p *planRun) arrivalOf(t definition.Target, index int) arrival {
 		a.isGuess = true
 		return a
 	}
-	a.Table = result
+	a.Table, a.origins = result, map[string]string{}
+	for _, c := range p.rowsOfTargets[t.Name][index] {
+		a.origins[c.Name], _ = c.Origin.(string)
+	}
 	a.isGuess = a.isGuess || slices.ContainsFunc(result.Columns, func(c record.Column) bool { return c.Untyped })
 	return a
 }

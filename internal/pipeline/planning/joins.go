@@ -128,7 +128,11 @@ func (p stepTrial) tryOperator(step definition.Step) (problems []string) {
 
 // typesIn returns the types of the table that a join or sum names, or nil.
 func (p stepTrial) typesIn(table string) *value.Table {
-	if found := p.tablesNamed(table); len(found) > 0 && p.hasFixedTypes(found[0]) {
+	switch found := p.tablesNamed(table); {
+	case len(found) == 0:
+	case p.losesRules(found[0]):
+		return p.typesOf(found[0], p.rows[found[0]]).WithUnknownRules()
+	case p.hasFixedTypes(found[0]):
 		return p.typesOf(found[0], p.rows[found[0]])
 	}
 	return nil
@@ -153,7 +157,8 @@ func (p stepTrial) checkMatching(step definition.Step, a *value.Table, root stri
 	}
 	p.add(severity, step.Label, connectors.Finding{
 		Code: connectors.CodeStepFails, Message: message,
-		Fix: "Check the names of the columns, or convert one in an earlier step, as with int(…) or string(…).",
+		Fix: "Check the names of the columns, or convert one in an earlier step, as with int(…) or string(…). " +
+			"A new column of string(bytes(…)) compares by its bytes.",
 	})
 }
 

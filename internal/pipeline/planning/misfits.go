@@ -36,14 +36,19 @@ type limitedColumn struct {
 	inKey   bool
 }
 
-// add notes the columns of a copy that will be loaded. planned has an entry for each of the plan's columns.
+// add notes the columns of a copy that will be loaded. planned has an entry for each of the plan's
+// columns. origins are those of arrival.
 func (s *misfitSearch) add(table int, src *record.Table, t definition.Target, plan connectors.TargetPlan,
-	planned []api.PlannedColumn,
+	planned []api.PlannedColumn, origins map[string]string,
 ) {
 	for i, column := range plan.Columns {
 		// A column that a step makes or converts has no values that the source could find.
+		name := column.Name
+		if origins != nil {
+			name = origins[name]
+		}
 		at := slices.IndexFunc(src.Columns, func(c record.Column) bool {
-			return c.Name == column.Name && c.Type == column.SourceType
+			return c.Name == name && c.Type == column.SourceType
 		})
 		if at < 0 || column.Limits == (connectors.Limits{}) {
 			continue

@@ -68,7 +68,7 @@ func (p placement) place(ctx context.Context, plugin *connectors.Plugin, resolve
 		table.Copies = append(table.Copies, planned)
 		isChanged := planned.Load || p.Old.Member(m.Name).Name == ""
 		if isChanged {
-			p.misfits.add(indexes[n], p.surveyed[indexes[n]].Table, t, plan, planned.Columns)
+			p.misfits.add(indexes[n], p.surveyed[indexes[n]].Table, t, plan, planned.Columns, arrivals[n].origins)
 		}
 		findings := p.owned.take(m.Part, planned.Name, isChanged, plan.Findings)
 		for _, f := range findings {

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/value"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/revision"
 	"github.com/millrace/millrace/internal/pipeline/stored"
@@ -49,10 +50,16 @@ type typePlanner struct {
 
 // checkMapping refuses a new mapping that cannot give the source's answer.
 func (c typePlanner) checkMapping(step definition.Step, m *mapping.Mapping) {
-	c.check(step.Label, c.plan.isNewStep(step), c.plan.tablesThrough(step), func(table int) []mapping.Mismatch {
-		mismatches, _ := m.Check(c.plan.typesOf(table, c.rows[table]))
+	c.checkTypes(step.Label, c.plan.isNewStep(step), c.plan.tablesThrough(step), func(t *value.Table) []mapping.Mismatch {
+		mismatches, _ := m.Check(t)
 		return mismatches
 	})
+}
+
+// checkTypes runs both checks of an expression that needs only the types of a table.
+func (c typePlanner) checkTypes(part string, isNew bool, tables []int, find func(*value.Table) []mapping.Mismatch) {
+	c.check(part, isNew, tables, func(table int) []mapping.Mismatch { return find(c.plan.typesOf(table, c.rows[table])) })
+	c.checkLostRules(part, isNew, tables, find)
 }
 
 func (p *planRun) isNewStep(step definition.Step) bool {
@@ -74,9 +81,7 @@ func (c typePlanner) checkCondition(t definition.Target) {
 	if err != nil { // the definition has refused it
 		return
 	}
-	c.check(t.Name, c.plan.isEditedTarget(t), c.plan.tablesFor(t), func(table int) []mapping.Mismatch {
-		return when.Check(c.plan.typesOf(table, c.rows[table]))
-	})
+	c.checkTypes(t.Name, c.plan.isEditedTarget(t), c.plan.tablesFor(t), when.Check)
 }
 
 // checkTemplate is checkMapping for a target's template.

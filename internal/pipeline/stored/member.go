@@ -87,9 +87,12 @@ func (m Member) CompletesChanges() bool {
 
 // DeclaresPadding reports whether a source's messages show that a column is padded. Only Canal JSON
 // has the source's types, and for an array of a domain it has only the domain's name.
-func (m Member) DeclaresPadding(c *record.Column) bool {
+func (m Member) DeclaresPadding(c *record.Column) bool { return padding.Has(c) && m.WritesCanal() }
+
+// WritesCanal reports whether a source's messages are Canal JSON.
+func (m Member) WritesCanal() bool {
 	format := convert.NameOf(m.Config[config.ValueConverter])
-	return padding.Has(c) && (format == "" || format == convert.CanalJSON)
+	return format == "" || format == convert.CanalJSON
 }
 
 // Member is a connector of a pipeline.
