@@ -34,7 +34,7 @@ type ColumnDefinition struct {
 	AutoIncrement bool `json:"auto_increment,omitempty"`
 	// Generated is the SQL expression of a generated column.
 	Generated string `json:"generated,omitempty"`
-	// Collation is set for a text column of MySQL, unless it is unknown.
+	// Collation is record.Column.Collation. It is empty if it is unknown.
 	Collation string `json:"collation,omitempty"`
 }
 

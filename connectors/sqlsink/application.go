@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/collation"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -133,7 +134,8 @@ func (*task) AdviseApplication(config map[string]string, list []connectors.Surve
 			if dialect == "mysql" && postgresTypeFor(c.Type) == "boolean" {
 				booleans = append(booleans, name)
 			}
-			if typ, _ := d.TypeOf(&c, false); dialect == "postgres" && typ == "text" && c.Type != typ {
+			isCitext := collation.RulesOf(c.Type, "", "").IsCitext // the copy keeps that type
+			if typ, _ := d.TypeOf(&c, false); dialect == "postgres" && typ == "text" && c.Type != typ && !isCitext {
 				types = append(types, name)
 			}
 		}

@@ -86,7 +86,7 @@ type collator struct {
 
 // choose returns nil unless both sides are MySQL or MariaDB.
 func (t *collator) choose(ctx context.Context, src *record.Table) (tableCollations, error) {
-	if t.definition == nil || isPostgres(t.dialect) || t.choices.installed != nil {
+	if t.definition == nil || t.definition.Dialect == "postgres" || isPostgres(t.dialect) || t.choices.installed != nil {
 		return nil, nil
 	}
 	declared := t.declared()

@@ -46,6 +46,22 @@ type postgresCollator struct {
 	databaseDefault string
 }
 
+// withDeclaredRules returns a table of PostgreSQL with its columns' rules. Messages have them only
+// in a pipeline with steps, which may rename columns. Otherwise they come from the definition.
+func (t *streamTarget) withDeclaredRules(src *record.Table, def *connectors.TableDefinition) *record.Table {
+	if src.Dialect != "" || def.Dialect != "postgres" {
+		return src
+	}
+	out := *src
+	out.Dialect, out.Columns = record.DialectPostgres, slices.Clone(src.Columns)
+	for _, declared := range def.Columns {
+		if at := columnAt(src, t.names.columnName(declared.Name)); at >= 0 && tables.Chosen(&src.Columns[at]) == "" {
+			out.Columns[at].Type, out.Columns[at].Collation = declared.Type, declared.Collation
+		}
+	}
+	return &out
+}
+
 // applies reports whether the sink chooses the rules for a source's table. Elsewhere an application's
 // schema has them.
 func (t *postgresCollator) applies(src *record.Table) bool {

@@ -164,7 +164,8 @@ func (t *streamTarget) Describe(ctx context.Context, s *follow.State, d follow.D
 		return err
 	}
 	isSettled := len(own.Hazards)+len(own.Answers) == 0 && own.FollowsCollations == own.KeyFollowsCollations
-	rulesDigest := t.postgresCollator.textRulesDigest(d.Table)
+	withRules := t.withDeclaredRules(d.Table, def)
+	rulesDigest := t.postgresCollator.textRulesDigest(withRules)
 	if own.Digest == digest && own.RulesDigest == rulesDigest && isSettled && !d.Created {
 		return nil
 	}
@@ -180,7 +181,7 @@ func (t *streamTarget) Describe(ctx context.Context, s *follow.State, d follow.D
 	if err := t.followCollations(ctx, s, d.Table); err != nil {
 		return err
 	}
-	if err := t.followTextRules(ctx, s, d.Table); err != nil {
+	if err := t.followTextRules(ctx, s, withRules); err != nil {
 		return err
 	}
 	own.RulesDigest = rulesDigest
@@ -193,7 +194,7 @@ func (t *streamTarget) Describe(ctx context.Context, s *follow.State, d follow.D
 	}
 	tgt, err := t.schema.presentTarget(ctx, s.Target)
 	if err == nil && isPostgres(t.dialect) {
-		err = t.schema.checkKeyCollations(tgt, d.Table, t.collator.declared())
+		err = t.schema.checkKeyCollations(tgt, withRules, t.collator.declared())
 	}
 	if err == nil && !d.Created {
 		own.Hazards, err = t.schema.hazards(ctx, tgt, s.Name)

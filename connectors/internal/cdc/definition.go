@@ -31,7 +31,7 @@ func MapColumns(d *connectors.TableDefinition, rename func(string) string) {
 }
 
 // Restrict limits a definition to the columns of a table's records, in their order, and gives it
-// the table's zone.
+// the table's zone, and PostgreSQL's collations.
 func Restrict(d *connectors.TableDefinition, t *record.Table) {
 	declared, kept := map[string]connectors.ColumnDefinition{}, map[string]string{}
 	for _, c := range d.Columns {
@@ -44,6 +44,9 @@ func Restrict(d *connectors.TableDefinition, t *record.Table) {
 		c := declared[from.Name]
 		c.Name, c.Type, c.NotNull = from.Name, from.Type, !from.Nullable
 		c.AutoIncrement = c.AutoIncrement || from.AutoIncrement
+		if t.Dialect == record.DialectPostgres {
+			c.Collation = from.Collation
+		}
 		d.Columns[i], kept[c.Name] = c, c.Name
 	}
 	MapColumns(d, func(name string) string { return kept[name] })

@@ -50,8 +50,8 @@ targets:
 		messages := committedMessages(t, r.embeddedKafka(), topic)
 		if len(messages) != 1 || !strings.Contains(string(messages[0].Value), want) {
 			t.Errorf("%s has %+v, want one message with %s", topic, messages, want)
-		} else if strings.Contains(string(messages[0].Value), `"rules"`) {
-			t.Errorf("%s has the member rules, which only steps need: %s", topic, messages[0].Value)
+		} else if strings.Contains(string(messages[0].Value), `"dialect"`) {
+			t.Errorf("%s has the source's rules, which only steps need: %s", topic, messages[0].Value)
 		}
 	}
 }
