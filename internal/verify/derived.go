@@ -60,6 +60,9 @@ func (p Place) describeDerived(ctx context.Context) (out []*column, err error) {
 	}
 	for _, described := range d.Columns {
 		c := &column{Column: described, pg: p.Postgres}
+		if c.Type == "money" { // Canal JSON gives it no family, and its copy may have more fraction digits
+			c.Family = record.FamilyDecimal
+		}
 		if d.ByKey && slices.Contains(d.Key, c.Name) {
 			if c = find(stored, c.Name); c == nil {
 				return nil, &TableError{Cause: fmt.Sprintf("table %s no longer has column %s", p, described.Name)}
