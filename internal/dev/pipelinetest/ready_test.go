@@ -222,7 +222,7 @@ INSERT INTO codes VALUES ('Ab', 1), ('cd', 2); INSERT INTO older VALUES (1, 'X',
 	execute(t, target.db, `CREATE TABLE older (id int PRIMARY KEY, a text, b text COLLATE "C");
 CREATE VIEW report AS SELECT a FROM older`)
 	m := move{startNode(t), source, target}
-	expectTexts(t, m.run("plan", "--from", source.url(), "--to", target.url(), "--columns"), "nick citext citext")
+	expectTexts(t, m.run("plan", "app", "--from", source.url(), "--to", target.url(), "--columns"), "nick citext citext")
 	m.run("create", "app", "--from", source.url(), "--to", target.url())
 	m.t.Cleanup(func() { m.run("delete", "app", "--discard-waiting") }) // the slot would keep the database
 	answers := []string{
