@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors/transform"
-	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 )
 
@@ -69,6 +68,6 @@ func isMessageMapping(step api.PipelineStep) bool {
 	if step.Mapping == "" {
 		return false
 	}
-	m, err := mapping.Compile(step.Mapping, SampleCostMax)
+	m, err := InspectMapping(step.Mapping)
 	return err == nil && !m.OnRows()
 }

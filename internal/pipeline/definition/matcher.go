@@ -3,20 +3,11 @@ package definition
 import (
 	"regexp"
 	"slices"
-	"sync"
 
 	"github.com/millrace/millrace/internal/api"
 )
 
-// matcherBytesMax bounds the text of the cached patterns. A full cache is emptied.
-const matcherBytesMax = 256 << 10
-
-// matchers caches compiled patterns, because each round of each supervisor needs them.
-var matchers = struct {
-	sync.Mutex
-	byPatterns map[string]*regexp.Regexp
-	bytes      int
-}{byPatterns: map[string]*regexp.Regexp{}}
+var matchers textCache[*regexp.Regexp]
 
 // Matcher returns a test of whether any valid pattern matches a schema.table.
 func Matcher(patterns ...string) func(table string) bool {
@@ -24,18 +15,9 @@ func Matcher(patterns ...string) func(table string) bool {
 	for _, p := range patterns {
 		key = append(append(key, p...), 0xff) // UTF-8 has no such byte
 	}
-	matchers.Lock()
-	defer matchers.Unlock()
-	compiled := matchers.byPatterns[string(key)]
-	if compiled == nil {
-		compiled = regexp.MustCompile("^" + AnyOf(patterns...) + "$")
-		if matchers.bytes > matcherBytesMax {
-			clear(matchers.byPatterns)
-			matchers.bytes = 0
-		}
-		matchers.byPatterns[string(key)] = compiled
-		matchers.bytes += len(key)
-	}
+	compiled := matchers.get(string(key), func() *regexp.Regexp {
+		return regexp.MustCompile("^" + AnyOf(patterns...) + "$")
+	})
 	return compiled.MatchString
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors/transform/mapping"
-	"github.com/millrace/millrace/internal/function/exprcolumns"
 )
 
 // OldRowTables returns transform.old.rows for a step: the tables whose old rows a later step or
@@ -48,6 +47,6 @@ func (s Step) readsChangesOf(earlier Step) bool {
 	if s.Mapping == "" {
 		return !s.IsOperator()
 	}
-	return exprcolumns.Analyze(s.Mapping).NeedsOldValues() ||
+	return UsageOf(s.Mapping).NeedsOldValues() ||
 		earlier.IsOperator() && !mapping.IsDeterministic(s.Mapping)
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/function/contracts"
 )
@@ -56,7 +55,7 @@ func (s Step) MappingNeeds() (_ contracts.Needs, ok bool) {
 	if s.Mapping == "" {
 		return contracts.Needs{}, false
 	}
-	m, err := mapping.Compile(s.Mapping, SampleCostMax)
+	m, err := InspectMapping(s.Mapping)
 	if err != nil {
 		return contracts.Needs{}, false
 	}

@@ -14,7 +14,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/transform"
-	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
@@ -415,7 +414,7 @@ func checkStep(path string, s api.PipelineStep) error {
 		return invalid(path+".sum", "a sum needs table and by")
 	}
 	if s.Mapping != "" {
-		if _, err := mapping.Compile(s.Mapping, SampleCostMax); err != nil {
+		if _, err := InspectMapping(s.Mapping); err != nil {
 			return invalid(path+".mapping", "%v", err)
 		}
 	}

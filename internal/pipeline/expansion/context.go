@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 )
 
@@ -44,7 +43,7 @@ func ContextMasks(d *definition.Definition, s definition.Source) (masks []Contex
 			continue
 		}
 		mask := ContextMask{Step: step}
-		if m, err := mapping.Compile(step.Mapping, definition.SampleCostMax); err == nil {
+		if m, err := definition.InspectMapping(step.Mapping); err == nil {
 			if m.IsFilter() {
 				continue
 			}

@@ -9,12 +9,10 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/tabular"
 	"github.com/millrace/millrace/internal/function/contracts"
-	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -56,7 +54,7 @@ func (d *Blueprint) SourceConfig(s definition.Source, topicPrefix string) defini
 func groupsRows(d *definition.Definition, s definition.Source) bool {
 	steps := definition.StepsOf(s.Name, "", d.Spec.Steps)
 	readsMessages := func(step definition.Step) bool {
-		m, err := mapping.Compile(step.Mapping, definition.SampleCostMax)
+		m, err := definition.InspectMapping(step.Mapping)
 		return step.Mapping != "" && (err != nil || !m.OnRows())
 	}
 	needsRows := func(t definition.Target) bool {
@@ -118,7 +116,7 @@ func reloadColumns(d *definition.Definition) string {
 func usedColumns(step api.PipelineStep) string {
 	switch {
 	case step.Mapping != "":
-		usage := exprcolumns.Analyze(step.Mapping)
+		usage := definition.UsageOf(step.Mapping)
 		return columnsOf(step.Tables, usage.Mentions, usage.UsesAll || usage.Uses("value"))
 	case step.Sum != nil:
 		return columnsOf([]string{step.Sum.Table}, slices.Concat(step.Sum.By, step.Sum.Columns), false)

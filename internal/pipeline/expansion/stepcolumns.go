@@ -7,11 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/tabular"
-	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 )
 
@@ -113,21 +111,23 @@ var BranchesByType = regexp.MustCompile(`(^|[^.\w])(table\b|type\()`)
 
 // ExpressionUse returns how an expression uses the columns of some tables.
 func (f *UseFinder) ExpressionUse(tables, expression string) tabular.Use {
-	usage := exprcolumns.Analyze(expression)
-	use := tabular.Use{Tables: tables, All: usage.UsesAll, Columns: usage.Read, Compared: map[string]string{}}
+	usage := definition.UsageOf(expression)
+	use := tabular.Use{
+		Tables: tables, All: usage.UsesAll, Columns: slices.Clone(usage.Read), Compared: map[string]string{},
+	}
 	if usage.Uses("value") { // a record mapping gets messages, whose values need not have the columns' types
 		f.opaque = true
 		return tabular.Use{Tables: tables, All: true, BuildsRow: true}
 	}
 	isMasked := func(name string) bool { return slices.Contains(usage.Masked, name) }
-	use.Required = slices.DeleteFunc(usage.Required, isMasked) // a mask has its own check of renames
+	use.Required = slices.DeleteFunc(slices.Clone(usage.Required), isMasked) // a mask has its own check of renames
 	for name, constants := range usage.Compared {
 		isOriginal := !f.opaque && !slices.Contains(f.edited, name)
 		if typ := tabular.ConstantType(constants); typ != "" && isOriginal && !BranchesByType.MatchString(expression) {
 			use.Compared[name] = typ
 		}
 	}
-	if m, err := mapping.Compile(expression, definition.SampleCostMax); err == nil && !m.IsFilter() {
+	if m, err := definition.InspectMapping(expression); err == nil && !m.IsFilter() {
 		f.edited, f.opaque = slices.Concat(f.edited, usage.Mentions), f.opaque || usage.UsesAll
 		use.Edited = slices.Compact(slices.Sorted(slices.Values(append(usage.Written(), usage.Read...))))
 		use.BuildsRow = usage.BuildsRow || usage.EditsUnnamed

@@ -10,7 +10,6 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/pipeline/definition"
 	"github.com/millrace/millrace/internal/pipeline/remask"
 	"github.com/millrace/millrace/internal/pipeline/stored"
@@ -122,7 +121,7 @@ func newlyProtected(before, after api.PipelineSpec) (patterns []string) {
 	for _, entry := range after.Protect {
 		tables, column := remask.SplitProtected(entry)
 		masks := func(step api.PipelineStep) bool {
-			changed, _ := exprcolumns.Analyze(step.Mapping).Changed()
+			changed, _ := definition.UsageOf(step.Mapping).Changed()
 			return slices.Contains(changed, column) && (len(step.Tables) == 0 || slices.Contains(step.Tables, tables))
 		}
 		if !slices.Contains(before.Protect, entry) && !slices.ContainsFunc(before.Steps, masks) {

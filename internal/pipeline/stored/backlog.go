@@ -10,7 +10,6 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/function/exprcolumns"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/pipeline/backlog"
@@ -180,7 +179,7 @@ func (p *Pipeline) mayKeepDeleted(c Chain) bool {
 		if s.Mapping == "" {
 			return !s.IsOperator()
 		}
-		usage := exprcolumns.Analyze(s.Mapping)
+		usage := definition.UsageOf(s.Mapping)
 		return usage.Uses("op", "value") || usage.Drops && !usage.Stable
 	}
 	return contract.SharedLayout(c.Sink().Config).KeepsDeleted ||

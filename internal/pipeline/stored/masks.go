@@ -52,7 +52,7 @@ func maskOf(route []definition.Step, step definition.Step, pattern string) MaskS
 	// The values of a column that is renamed or removed later may be in the copy under any name.
 	for _, other := range route {
 		isSet := func(column string) bool { return sets[column] != "" }
-		if slices.ContainsFunc(exprcolumns.Analyze(other.Mapping).Overwritten, isSet) {
+		if slices.ContainsFunc(definition.UsageOf(other.Mapping).Overwritten, isSet) {
 			return m
 		}
 	}
@@ -162,7 +162,7 @@ func mayHide(s definition.Step) bool {
 }
 
 func changesValues(mapping string) bool {
-	usage := exprcolumns.Analyze(mapping)
+	usage := definition.UsageOf(mapping)
 	usage.Drops = false
 	changed, known := usage.Changed()
 	return !known || len(changed) > 0
