@@ -34,6 +34,20 @@ INSERT INTO items VALUES (1, 'low', 'high', 'x')`)
 	}
 }
 
+// SQL compares these columns with constants of another kind, so no table may wait for a person.
+func TestConstantsOfOtherKinds(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	n, source, target := startNode(t), sourceServer(t, "mariadb")(t), newTarget(t, "postgres", nil).sql
+	execute(t, source.db, `CREATE TABLE items (id int PRIMARY KEY, ok tinyint(1), qty int, doc json);
+INSERT INTO items VALUES (1, 1, 1, '{}'), (2, 0, 3, '{}'), (3, 0, 1, '{"n": 5}'), (4, 0, 1, '{}')`)
+	n.apply(fmt.Sprintf("{pipeline: app, sources: [{url: %q}], steps: [{mapping: %q}], targets: [{url: %q}]}",
+		source.url(), `row.ok == true || row.qty == "3" || json(row.doc).n > 2`, target.url()))
+	n.wait("app")
+	target.expect(t, "SELECT id FROM items ORDER BY id",
+		source.answer(t, "SELECT id FROM items WHERE ok = true OR qty = '3' OR JSON_VALUE(doc, '$.n') > 2 ORDER BY id"))
+}
+
 func TestPlanFollowsValuesThroughSteps(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()

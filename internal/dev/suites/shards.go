@@ -381,7 +381,8 @@ var pipelineShards = []suite{
 	{
 		name: "edge-values", subject: "the edge values of each type of a source, in each table target",
 		tests: selection{pipelinetest: `
-			TestEdgeValues TestPlanChecksColumnsBehindSteps TestPlanFollowsValuesThroughSteps`},
+			TestEdgeValues TestPlanChecksColumnsBehindSteps TestPlanFollowsValuesThroughSteps
+			TestConstantsOfOtherKinds`},
 	},
 	{
 		name: "cutover", subject: "the cut-over and its checks",

@@ -81,8 +81,6 @@ func (c *Contract) shapeIssues(n *Needs, shape Shape) (issues []Issue) {
 		case now == "":
 		case was != "" && was != now && !isWider && c.reads(n, name):
 			issues = append(issues, Issue{Fault: Retyped, Column: name, Was: was, Now: now})
-		case was == "" && constant != "" && neverEquals(now, constant) && !slices.Contains(n.Optional, name):
-			issues = append(issues, Issue{Fault: Incomparable, Column: name, Was: constant, Now: now})
 		}
 	}
 	return issues
@@ -154,7 +152,7 @@ func (c *Contract) isWaived(n *Needs, i Issue) bool {
 		return n.Learns && n.acceptsName(shortName(c.Table))
 	case Missing:
 		return n.Learns && n.acceptsName("*") && !c.isKnownToUse(n, i.Column)
-	case Retyped, Incomparable, Exposed:
+	case Retyped, Exposed:
 	}
 	return false
 }

@@ -162,9 +162,9 @@ func TestCheck(t *testing.T) {
 			filter, "users deleted:number", "users deleted:boolean => retyped", "edit !row.deleted",
 			"users deleted:boolean",
 		},
-		"wrong from the start": {filter, "users deleted:boolean => incomparable"},
-		"no type yet":          {filter, "users deleted:", "users deleted:number"},
-		"wider time":           {"row.at != null", "users at:date", "users at:datetime"},
+		"other kind at first": {filter, "users deleted:boolean"},
+		"no type yet":         {filter, "users deleted:", "users deleted:number"},
+		"wider time":          {"row.at != null", "users at:date", "users at:datetime"},
 		"twins": {
 			mask, "users id email name city", "+part id email name city => twin", "+some id email => twin",
 			"+more id email name city zip => twin", "+again id mail name city => twin", "+cities id name",

@@ -17,8 +17,6 @@ const (
 	Missing Fault = "missing"
 	// Retyped means that Column has the kind Now, and no longer Was.
 	Retyped Fault = "retyped"
-	// Incomparable means that the step compares Column, of the kind Now, with constants of the kind Was.
-	Incomparable Fault = "incomparable"
 	// Renamed means that the column Other has taken the place of Column.
 	Renamed Fault = "renamed"
 	// Bypasses means that the step gets the table only under its former name, Other.
@@ -50,9 +48,6 @@ func (i Issue) String() string {
 		return fmt.Sprintf("the table lacks column %s", i.Column)
 	case Retyped:
 		return fmt.Sprintf("the type of column %s has changed from %s to %s", i.Column, i.Was, i.Now)
-	case Incomparable:
-		return fmt.Sprintf("column %s has the type %s, and is compared with a constant of type %s",
-			i.Column, i.Now, i.Was)
 	case Renamed:
 		return fmt.Sprintf("the table has column %s in place of %s", i.Other, i.Column)
 	case Bypasses:
@@ -95,7 +90,7 @@ func (i Issue) Code() connectors.Code {
 		return connectors.CodeTableUncovered
 	case Exposed:
 		return connectors.CodeValueExposed
-	case Missing, Retyped, Incomparable, Renamed:
+	case Missing, Retyped, Renamed:
 	}
 	return connectors.CodeContractBroken
 }

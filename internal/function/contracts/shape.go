@@ -73,8 +73,3 @@ func kindOfConstants(constants []any) Kind {
 	}
 	return ""
 }
-
-// neverEquals reports whether no value of a column can equal a constant.
-func neverEquals(column, constant Kind) bool {
-	return column != constant && (column == Number || column == Text || column == Boolean)
-}
