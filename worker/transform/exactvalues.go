@@ -14,14 +14,14 @@ import (
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 )
 
-// A function with the option exact_values gets arrays as items, and char(n) without its padding.
-// The rest of the worker knows only the source's texts, and compares their bytes. So a value that
-// comes back unchanged becomes the input's own field again, before anything else reads the result.
+// A function with the option exact_values gets arrays as items, money as a decimal, and char(n) without
+// its padding. The rest of the worker knows only the source's texts, and compares their bytes. So a
+// value that comes back unchanged becomes the input's own field again, before anything else reads it.
 
 // exactTablesMax bounds the cache of exactTables (I8).
 const exactTablesMax = 2000
 
-// exactColumns has the types of a table's arrays and padded texts, by name.
+// exactColumns has the types of a table's arrays, money and padded texts, by name.
 type exactColumns map[string]*value.Type
 
 // exactTables caches the exactColumns of tables. The zero value is ready.
@@ -51,7 +51,7 @@ func (e *exactTables) of(t *record.Table) exactColumns {
 
 func findExactColumns(t *record.Table) (columns exactColumns) {
 	for i := range t.Columns {
-		if c := &t.Columns[i]; isList(c) || c.Family != record.FamilyArray && padding.Has(c) {
+		if c := &t.Columns[i]; isList(c) || isMoney(c) || c.Family != record.FamilyArray && padding.Has(c) {
 			if columns == nil {
 				columns = exactColumns{}
 			}
@@ -64,6 +64,25 @@ func findExactColumns(t *record.Table) (columns exactColumns) {
 // isList reports whether a function gets a column as items. The items of box[] are separated by
 // semicolons and contain bare commas, so value.Items would cut them apart.
 func isList(c *record.Column) bool { return c.Family == record.FamilyArray && c.Type != "box[]" }
+
+// isMoney reports whether a column has PostgreSQL's type money, whose values messages have as text.
+func isMoney(c *record.Column) bool { return c.Type == "money" && change.TypeOf(c) == change.Text }
+
+// importMoney returns a number as a field of a column of money. As a decimal, it would give the
+// column another type than the unchanged rows have.
+func importMoney(f *change.Field) (*change.Field, error) {
+	const scale = 2
+	amount, err := value.Plain(value.Decimal).Parse(string(f.Value))
+	if err != nil {
+		return nil, fmt.Errorf("column %s is money: %w", f.Name, err)
+	}
+	rounded, _ := value.Round(amount, scale) // a decimal always rounds
+	if isEqual, _ := (value.Source{}).Equal(amount, rounded); !isEqual {
+		return nil, fmt.Errorf("column %s is money, which has %d fraction digits: round the value, or return it in a "+
+			"new column", f.Name, scale)
+	}
+	return &change.Field{Name: f.Name, Type: change.Text, Value: []byte(rounded.String())}, nil
+}
 
 // arrayNamed returns the type of an array, or nil for any other column.
 func (e exactColumns) arrayNamed(name string) *value.Type {
@@ -84,6 +103,8 @@ func (e exactColumns) exportRow(row change.Row) change.Row {
 			if encoded, err := encodeArray(t.Read(string(f.Value))); err == nil {
 				sent[i] = &change.Field{Name: f.Name, Type: arrayType, Value: encoded}
 			}
+		case t.Kind == value.Decimal:
+			sent[i] = &change.Field{Name: f.Name, Type: change.Decimal, Value: f.Value}
 		case bytes.HasSuffix(f.Value, []byte(" ")):
 			sent[i] = &change.Field{Name: f.Name, Type: change.Text, Value: padding.TrimText(f.Value)}
 		}
@@ -136,7 +157,10 @@ func (e *exportedRow) importField(codec *change.Codec, f *change.Field) (*change
 		return e.given.Get(f.Name), nil
 	}
 	isArrayColumn := e.columns.arrayNamed(f.Name) != nil
+	isNumber := f.Type == change.Decimal || f.Type == change.Integer || f.Type == change.Float
 	switch {
+	case isNumber && e.columns[f.Name].Kind == value.Decimal:
+		return importMoney(f)
 	case isArrayColumn && f.Type == change.JSON && string(f.Value) == "null": // a nil slice of Go
 		return &change.Field{Name: f.Name}, nil
 	case isArrayColumn && (f.Type == arrayType || f.Type == change.JSON && bytes.HasPrefix(f.Value, []byte("["))):

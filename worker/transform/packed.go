@@ -121,6 +121,8 @@ func columnsOf(row change.Row, t *record.Table, hasLists bool) (columns change.R
 		if f.Type == change.Null {
 			if c := columnNamed(t, f.Name); c != nil && hasLists && isList(c) {
 				column.Type = arrayType
+			} else if c != nil && hasLists && isMoney(c) {
+				column.Type = change.Decimal
 			} else if c != nil {
 				column.Type = change.TypeOf(c)
 			}

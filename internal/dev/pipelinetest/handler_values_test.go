@@ -16,7 +16,7 @@ func TestHandlersComputeAsSQL(t *testing.T) {
 	r.write(`CREATE TYPE mood AS ENUM ('sad', 'happy')`,
 		`CREATE TABLE orders (code char(6) PRIMARY KEY, mood mood, tags text[], amounts numeric(10,2)[],
 			times timestamptz[], blobs bytea[], grid int[], codes varchar(3)[], ratios float8[], paid numeric(10,2),
-			due numeric(10,2), placed timestamp, units int, packs int)`,
+			due numeric(10,2), placed timestamp, units int, packs int, cash money DEFAULT 1.25)`,
 		`INSERT INTO orders VALUES
 			('a', 'sad', '{novip}', '{0.10,NULL}', '{"2024-02-29 23:30:00.000001+00"}', ARRAY['\x00ff'::bytea, '\x22'],
 				'{{1,2},{3,NULL}}', '{x,yz}', '{0.1,NaN,1e300}', 9, 10, '2024-08-01 09:30', 6, 3),
@@ -57,5 +57,7 @@ func TestHandlersComputeAsSQL(t *testing.T) {
 	r.write(`UPDATE orders SET tags = '{vip,NULL,"NULL","\"{"}', units = 7, paid = 10.5 WHERE code = 'a'`,
 		`UPDATE orders SET code = 'def' WHERE code = 'bc'`)
 	compare()
+	want := r.source.answer(t, "SELECT (cash * packs)::text FROM orders ORDER BY code")
+	copies["python"].expect(t, "SELECT cash::text FROM orders ORDER BY code", want)
 	output(t, r.pipeline("verify", "shop"))
 }

@@ -23,4 +23,5 @@ def handle(change: RowChange) -> RowChange:
     row["total"], row["overpaid"] = row["paid"] + row["due"], row["paid"] > row["due"]
     row["late"] = row["placed"] >= NOON
     row["per_pack"] = row["units"] / row["packs"]
+    row["cash"] *= row["packs"]
     return change
