@@ -58,7 +58,7 @@ var typedFunctions = map[string]typedFunction{
 	"duration": toDuration, "date": toDate, "decimal": toDecimal,
 	"contains": finder(strings.Contains), "startsWith": finder(strings.HasPrefix), "endsWith": finder(strings.HasSuffix),
 	"trim": keepCollation, "lowerAscii": keepCollation, "upperAscii": keepCollation, "substring": keepCollation,
-	"replace": keepCollation, "split": keepCollation,
+	"replace": replaceText, "split": keepCollation,
 	"getFullYear": dayField(0, 0), "getMonth": dayField(1, -1), "getDate": dayField(2, 0),
 	"getDayOfMonth": dayField(2, -1),
 	"getDayOfWeek":  calendarField, "getDayOfYear": calendarField, "getHours": hours, "getMinutes": timeField,
@@ -107,7 +107,7 @@ func toString(_ *binding, v value.Value, _, _ ref.Val, _ operation) ref.Val {
 		t.Kind == value.Bytes:
 		return nil
 	case t.Kind == value.Text:
-		return celOf(t.OfText().Read(v.String()))
+		return celOf(t.OfFunction().Read(v.String()))
 	}
 	return types.String(printed(v))
 }
@@ -223,7 +223,7 @@ func keepCollation(in *binding, v value.Value, b, c ref.Val, own operation) ref.
 	if v.Kind() != value.Text || v.Type().Collation == nil {
 		return nil
 	}
-	t := v.Type().OfText()
+	t := v.Type().OfFunction()
 	switch result := own(in, types.String(v.String()), b, c).(type) {
 	case types.String:
 		return &typed{t.Read(string(result))}
@@ -236,6 +236,20 @@ func keepCollation(in *binding, v value.Value, b, c ref.Val, own operation) ref.
 	default:
 		return result
 	}
+}
+
+// replaceText is replace, which finds the parts of a citext in any letter case, as PostgreSQL does.
+func replaceText(in *binding, v value.Value, old, with ref.Val, own operation) ref.Val {
+	part, isPart := native(old).(types.String)
+	other, isOther := native(with).(types.String)
+	if !v.Type().Collation.LowersCase() || !isPart || !isOther || part == "" {
+		return keepCollation(in, v, old, with, own)
+	}
+	pattern, err := regexp.Compile("(?i)" + regexp.QuoteMeta(string(part)))
+	if err != nil {
+		return types.WrapErr(err)
+	}
+	return &typed{v.Type().OfFunction().Read(pattern.ReplaceAllLiteralString(v.String(), string(other)))}
 }
 
 var errMonths = errors.New("an interval with months has no fixed length; add it to a time first")

@@ -198,13 +198,13 @@ func memberAccess(e ast.Expr) (of ast.Expr, name string) {
 	return nil, ""
 }
 
-// isDocument reports whether an expression is a column, the context, or a member of these. A row
-// itself is none, because the name of a missing column is a mistake.
+// isDocument reports whether an expression is a column, the context, a result of json, or a member of
+// these. A row itself is none, because the name of a missing column is a mistake.
 func (l *lowering) isDocument(e ast.Expr) bool {
 	of, _ := memberAccess(e)
 	isColumn := of != nil && slices.Contains(rowNames, of.AsIdent())
 	isPart := slices.Contains(l.documents, e.AsIdent()) || loweredName(e) == callMember || loweredName(e) == callIndex
-	return l.onRows && (isColumn || isPart)
+	return l.onRows && (isColumn || isPart || loweredName(e) == "json")
 }
 
 var plainNumber = regexp.MustCompile(`^-?\s*(\d*\.\d+)([eE])?`)

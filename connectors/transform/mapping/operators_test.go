@@ -92,6 +92,34 @@ func TestRowOperators(t *testing.T) {
 	}
 }
 
+// The answers are those of PostgreSQL 15, for lower, trim, ||, replace and ->>.
+func TestFunctionsOfCitext(t *testing.T) {
+	t.Parallel()
+	c := changeOf(columns.DialectPostgres, "email|citext|Ann@X.com", "name|varchar(9)|ann", "other|text|ann@x.com",
+		"note|text|{}")
+	for text, want := range map[string]Action{
+		`row.email == "ann@x.com"`:                          Keep,
+		`(row.name == "" ? "x" : row.email) == "ANN@x.com"`: Keep,
+		`row.email.lowerAscii() != row.email`:               Keep,
+		`row.email.replace("ann", "z") == "z@X.com"`:        Keep,
+		`json(row.note).n == null`:                          Keep,
+		`row.email.lowerAscii() == "ANN@X.COM"`:             Drop,
+		`row.email.trim() == "ann@x.com"`:                   Drop,
+		`row.email == row.name + "@x.com"`:                  Drop,
+		`row.email == row.other`:                            Drop,
+		`row.other == row.email`:                            Drop,
+		`row.email + "" == "ann@x.com"`:                     Drop,
+	} {
+		m, err := Compile(text, 1000)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, _, err := m.ApplyRow(t.Context(), c); got != want || err != nil {
+			t.Errorf("%s gives %v, %v", text, got, err)
+		}
+	}
+}
+
 func TestNullDoesNotUnmask(t *testing.T) {
 	t.Parallel()
 	c := changeOf(columns.DialectPostgres, "consent|boolean|NULL", "email|text|a@b", "n|integer|3")

@@ -369,7 +369,7 @@ func (c *typeChecker) apply(name string, op operation, operands []shape) shape {
 	v, isValue := valueOf(result)
 	switch t := v.Type(); {
 	case name == "split":
-		return shape{item: &shape{typ: operands[0].typ.OfText()}}
+		return shape{item: &shape{typ: operands[0].typ.OfFunction()}}
 	case !isValue || t.Kind == value.Null || name == "json" || name == callMember:
 		return shape{}
 	case isArithmetic:

@@ -150,7 +150,7 @@ func concatenate(a, b Value) (Value, error) {
 	if t.Collation != collation {
 		t = &Type{Source: t.Source, Kind: Text, Collation: collation}
 	}
-	return Value{typ: t.OfText(), text: a.String() + b.String()}, nil
+	return Value{typ: t.OfFunction(), text: a.String() + b.String()}, nil
 }
 
 var errDaysOfMySQL = errors.New(`MySQL computes with the digits of a date; add duration("24h"), or write ` +

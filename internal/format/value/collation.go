@@ -127,6 +127,9 @@ func (c *Collation) IgnoresCase() bool {
 	return c != nil && (c.lowersCase || strings.HasSuffix(c.name, "_ci"))
 }
 
+// LowersCase reports whether the collation stands for PostgreSQL's citext.
+func (c *Collation) LowersCase() bool { return c != nil && c.lowersCase }
+
 // commonCollation returns the collation that the source uses for two columns.
 func commonCollation(a, b *Collation) (*Collation, error) {
 	if a == nil || b == nil || a == b {

@@ -80,6 +80,9 @@ func commonText(a, b *Type) (*Type, error) {
 	if a.IsLiteral {
 		return b, nil
 	}
+	if b.Collation.LowersCase() && !a.Collation.LowersCase() { // citext beside text is text
+		b = b.OfFunction()
+	}
 	collation, err := commonCollation(a.Collation, b.Collation)
 	if err != nil {
 		return nil, err

@@ -107,6 +107,15 @@ func (t *Type) derived(kind Kind) *Type {
 	return &Type{Source: t.Source, Kind: kind}
 }
 
+// OfFunction returns the type of a text that a function or a concatenation makes from a value of t.
+// It keeps the collation, but PostgreSQL makes plain text of citext.
+func (t *Type) OfFunction() *Type {
+	if t.Collation.LowersCase() {
+		return &Type{Source: t.Source, Kind: Text, Collation: CollationNamed(t.Collation.name)}
+	}
+	return t.OfText()
+}
+
 // OfText returns the type of a text that is made from a value of t. It keeps the collation.
 func (t *Type) OfText() *Type {
 	if t.computed != nil {
