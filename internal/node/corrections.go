@@ -39,7 +39,7 @@ func (c upgradedCopies) Compare(ctx context.Context, pipeline string, tables []s
 	if err != nil {
 		return nil, err
 	}
-	if check.Error != "" {
+	if check.Error != "" && len(check.Tables) == 0 { // a table that differs sets the error too
 		return nil, errors.New(check.Error)
 	}
 	return check.Tables, nil

@@ -85,10 +85,15 @@ func correctMappings(ctx context.Context, p *stored.Pipeline, copies Copies) err
 	for _, proof := range proofs {
 		// A copy without differing keys has only replaced values, at which a reload would wait.
 		hasWrongRows := proof.Result == api.ProofDifferent && len(proof.Keys) > 0
-		// Behind some functions, no comparison can tell. Only a reload makes such a copy right for sure.
 		isUnproven := proof.Result == api.ProofUnknown || proof.Result == api.ProofPartial
-		if input := p.InputOf(proof.Table); hasWrongRows || isUnproven && slices.Contains(doubtful, input) {
+		switch input := p.InputOf(proof.Table); {
+		case hasWrongRows:
 			outdated = append(outdated, input)
+		case !isUnproven || !slices.Contains(doubtful, input):
+		case mayNeverCompare(p, p.Member(proof.Sink)): // only a reload makes such a copy right for sure
+			outdated = append(outdated, input)
+		default: // the next attempt may find the table equal, and spare it the reload
+			return errors.New("table " + proof.Table + " was not compared: " + proof.Reason)
 		}
 	}
 	if len(outdated) > 0 && !p.Repairs() {
@@ -100,6 +105,12 @@ func correctMappings(ctx context.Context, p *stored.Pipeline, copies Copies) err
 		}
 	}
 	return nil
+}
+
+// mayNeverCompare reports whether a sink writes a log of changes, or is behind a function.
+func mayNeverCompare(p *stored.Pipeline, sink stored.Member) bool {
+	isFunction := func(step definition.Step) bool { return step.Function != "" }
+	return sink.AsTarget().Log || slices.ContainsFunc(p.Route("", sink.Part), isFunction)
 }
 
 // resultsWithState returns the tables that the joins and sums make of a table with a collation.
