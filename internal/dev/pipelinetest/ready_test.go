@@ -224,7 +224,7 @@ CREATE VIEW report AS SELECT a FROM older`)
 	m := move{startNode(t), source, target}
 	expectTexts(t, m.run("plan", "app", "--from", source.url(), "--to", target.url(), "--columns"), "nick citext citext")
 	m.run("create", "app", "--from", source.url(), "--to", target.url())
-	m.t.Cleanup(func() { m.run("delete", "app", "--discard-waiting") }) // the slot would keep the database
+	defer m.run("delete", "app", "--discard-waiting") // the slot would keep the database
 	answers := []string{
 		"SELECT email::text FROM users WHERE email = 'ann@EXAMPLE.com'", "SELECT count(DISTINCT nick) FROM users",
 		"SELECT city FROM users ORDER BY city", "SELECT code FROM codes WHERE code = 'aB' ORDER BY n",

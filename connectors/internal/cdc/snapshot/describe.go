@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
@@ -36,6 +37,11 @@ func (a *announcer[K]) layout(t *record.Table) string {
 	for i := range t.Columns {
 		if parts = append(parts, t.Columns[i].Name); !a.LogsDDL { // statements and catalog may spell a type differently
 			parts = append(parts, t.Columns[i].Type)
+		}
+		// A copy's key must become strict before the first row that differs only in case. The log of MySQL
+		// has that statement, and other collations of PostgreSQL change only the order.
+		if collation := t.Columns[i].Collation; strings.HasPrefix(collation, "nondeterministic:") {
+			parts = append(parts, collation)
 		}
 	}
 	return digest(parts, a.Options.Extension.Shard, a.Options.Extension.Numbered(t))
