@@ -3,6 +3,7 @@ package change
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"github.com/millrace/millrace/connectors/record"
@@ -139,6 +140,9 @@ func (o *output) spread(columns []*record.Column, values record.Row) (record.Row
 	return row, true
 }
 
+// amountText matches the numbers that PostgreSQL's money holds.
+var amountText = regexp.MustCompile(`^-?\d{1,16}(\.\d{1,2})?$`)
+
 // fit returns a field's column and value. It replaces a column that cannot hold the value. given is
 // the column's field in the input, and declared the type of all its values. Both may be nil.
 func (o *output) fit(f, given *Field, declared *value.Type) (*record.Column, record.Datum, error) {
@@ -158,7 +162,8 @@ func (o *output) fit(f, given *Field, declared *value.Type) (*record.Column, rec
 			c.Added, c.HasDefault, o.columns[f.Name], o.widened = false, false, c, true
 		}
 		isComputedAsType := declared != nil && declared.Kind != value.Text
-		isValid := f.Type == Null || !hasSyntax(c) || bytes.Equal(f.Value, given.GetValue()) || holdsArray(c, f.Value)
+		isValid := f.Type == Null || !hasSyntax(c) || bytes.Equal(f.Value, given.GetValue()) ||
+			holdsArray(c, f.Value) || c.Type == "money" && amountText.Match(f.Value)
 		if ok && (isValid || isComputedAsType) {
 			return c, d, nil
 		}
