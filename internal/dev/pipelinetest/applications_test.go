@@ -20,6 +20,8 @@ type application struct {
 	targets      []string
 	minTables    int
 	prepare      func(t *testing.T, d *database) (use func(round int))
+	// hasNULBytes means that its texts have NUL bytes, which PostgreSQL takes only with on_misfit: replace.
+	hasNULBytes bool
 	// afterCutover uses the application on its first target. It may be nil.
 	afterCutover func(t *testing.T, d *database)
 }
@@ -27,7 +29,10 @@ type application struct {
 var sqlTargets = []string{"postgres", "mysql"}
 
 var applications = []application{
-	{name: "wordpress", source: "mariadb", targets: sqlTargets, minTables: 12, prepare: prepareWordPress},
+	{
+		name: "wordpress", source: "mariadb", targets: sqlTargets, minTables: 12, prepare: prepareWordPress,
+		hasNULBytes: true,
+	},
 	{name: "mediawiki", source: "mariadb", targets: sqlTargets, minTables: 55, prepare: prepareMediaWiki},
 	{name: "zabbix", source: "mariadb", targets: sqlTargets, minTables: 170, prepare: prepareZabbix},
 	{
@@ -55,8 +60,15 @@ func (app application) copy(t *testing.T) {
 		}
 	}
 	n := startNode(t)
-	for _, tg := range targets {
-		output(t, n.pipeline("create", tg.kind, "--from", source.url(), "--to", tg.url))
+	for i, tg := range targets {
+		if !app.hasNULBytes || tg.kind != "postgres" {
+			output(t, n.pipeline("create", tg.kind, "--from", source.url(), "--to", tg.url))
+			continue
+		}
+		n.prints("on_misfit: replace", "plan", tg.kind, "--from", source.url(), "--to", tg.url)
+		n.apply(fmt.Sprintf("{pipeline: %s, sources: [{url: %q}], targets: [{url: %q, on_misfit: replace}]}",
+			tg.kind, source.url(), tg.url))
+		targets[i].mappings.nulBytes = true
 	}
 	use(0)
 	n.Kill()
