@@ -58,7 +58,7 @@ func TestStepsOfRelease6GetRightResults(t *testing.T) {
 	u.command("pipeline", "verify", "p")
 	var reloaded []string
 	for connector := range strings.FieldsSeq(u.command("connector", "list")) {
-		if strings.HasPrefix(connector, "p.source.") {
+		if strings.HasPrefix(connector, "p.source.") && strings.Count(connector, ".") == 2 { // not one of its steps
 			reloaded = reloadedTables(t, u, connector)
 		}
 	}
