@@ -1,6 +1,7 @@
 package misfit
 
 import (
+	"encoding/json"
 	"testing"
 
 	"github.com/millrace/millrace/connectors"
@@ -32,6 +33,8 @@ func TestCheck(t *testing.T) {
 		{seconds, "10000-01-01 00:00:00+00", OutOfRange, "9999-12-31 23:59:59"},
 		{seconds, "0044-03-15 BC", OutOfRange, "0001-01-01 00:00:00"},
 		{seconds, "2020-12-31 23:59:59.5", TooFine, "2021-01-01 00:00:00"},
+		{seconds, "9999-12-31 23:59:59.9", TooFine, "9999-12-31 23:59:59"},
+		{seconds, ".1.0001", Fits, ""},
 		{seconds, "-01:59:59.7", TooFine, "-02:00:00"},
 		{millis, "10:00:00.1209", TooFine, "10:00:00.12"},
 		{connectors.Limits{DateOnly: true}, "2020-01-02 00:00:00+00", Fits, ""},
@@ -63,4 +66,32 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%q in %+v: got %q for %q, want %q for %q", c.text, c.limits, replacement, cause, c.want, c.cause)
 		}
 	}
+}
+
+// A column must hold the replacement of a value, and the replacement of JSON must be JSON.
+func FuzzReplacements(f *testing.F) {
+	for _, text := range []string{
+		`[-1.2345, "1e5", 1e400]`, "999.995", "2020-12-31 23:59:59.5", "0044-03-15 BC", "-01:59:59.7", `"\\\u0000"`,
+	} {
+		f.Add([]byte(text))
+	}
+	all := []connectors.Limits{
+		{SignificantDigits: 3},
+		{JSONDoubles: true, JSONDepth: 3},
+		{NoEscapedNUL: true},
+		{Finite: true, Digits: 5, Scale: 2},
+		{RealDays: true, FirstYear: 1, LastYear: 9999, NearestDay: true, Tick: TickOf(0)},
+	}
+	const forJSON = 3
+	f.Fuzz(func(t *testing.T, text []byte) {
+		for i, limits := range all {
+			cause, replacement := Check(&limits, text)
+			if cause == Fits || replacement == nil || i < forJSON && !json.Valid(text) {
+				continue
+			}
+			if again, _ := Check(&limits, replacement); again != Fits || i < forJSON && !json.Valid(replacement) {
+				t.Errorf("%+v replaces %q by %q, which is %v", limits, text, replacement, again)
+			}
+		}
+	})
 }

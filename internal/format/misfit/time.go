@@ -78,7 +78,14 @@ func checkTime(l *connectors.Limits, text []byte) (Cause, []byte) {
 	case l.DateOnly && startsWithDay(text) && len(bytes.Trim(text[dayLength:], "0:. TZ+BC")) > 0:
 		return TooFine, text[:dayLength]
 	case l.Tick > 1:
-		return checkFraction(l, text)
+		cause, rounded := checkFraction(l, text)
+		if cause == Fits || l.LastYear == 0 {
+			return cause, rounded
+		}
+		if year, _ := yearOf(rounded); year > l.LastYear { // the last second has been rounded up
+			return cause, nearestDay(l, true)
+		}
+		return cause, rounded
 	}
 	return Fits, text
 }
@@ -102,7 +109,7 @@ func nearestDay(l *connectors.Limits, isLate bool) []byte {
 // checkFraction takes a time of day, with or without a date.
 func checkFraction(l *connectors.Limits, text []byte) (Cause, []byte) {
 	seconds, fraction, hasFraction := bytes.Cut(text, []byte("."))
-	if !hasFraction {
+	if !hasFraction || bytes.IndexByte(seconds, ':') < 0 || bytes.IndexByte(fraction, '.') >= 0 {
 		return Fits, text
 	}
 	suffix := bytes.TrimLeft(fraction, "0123456789")
