@@ -133,7 +133,7 @@ func (t *postgresCollator) planCitext(ctx context.Context, src *record.Table, pl
 	return nil
 }
 
-// followTextRules gives a copy's columns the rules of their source, and reports those that lack them.
+// followTextRules gives a copy's columns the rules of their source, and reports each failure.
 func (t *streamTarget) followTextRules(ctx context.Context, s *follow.State, src *record.Table) error {
 	own := detailsOf(s)
 	given := map[string]collation.Rules{}

@@ -3743,7 +3743,7 @@ type Table struct {
 	Comment    string  `protobuf:"bytes,9,opt,name=comment,proto3" json:"comment,omitempty"`
 	// Of a source. Absent: the defaults of the converter apply.
 	Envelope *Envelope `protobuf:"bytes,10,opt,name=envelope,proto3" json:"envelope,omitempty"`
-	// The SQL whose rules the values follow: mysql, mariadb or postgres. Empty for other sources.
+	// The SQL whose rules the values follow: mysql, mysql9, mariadb or postgres. Empty for other sources.
 	Dialect string `protobuf:"bytes,11,opt,name=dialect,proto3" json:"dialect,omitempty"`
 	// The time zone in which the source counts days, such as Asia/Jakarta or +07:00. Empty means UTC.
 	Zone          string `protobuf:"bytes,12,opt,name=zone,proto3" json:"zone,omitempty"`

@@ -51,8 +51,8 @@ const (
 	Change
 )
 
-// Decide compares a column's rules with those that it wants. given are the rules that the sink has
-// given it before, if any. The server may print these in another spelling.
+// Decide chooses the action for a column. want are its source's rules, and have its present ones.
+// given are the rules that the sink has set earlier, which the server may print in another spelling.
 func Decide(want, have, given Rules) Action {
 	switch {
 	case have.equal(want):
