@@ -13,6 +13,8 @@ import (
 type Format struct {
 	// ReplacesZeroDates means that the messages have Substitute for MySQL's dates that do not exist.
 	ReplacesZeroDates bool
+	// ReplacesInvalidText means that the user lets the source replace bytes that are no text.
+	ReplacesInvalidText bool
 	// Columns are the source table's, with their defaults. They may be unknown.
 	Columns []record.Column
 	// Untyped means that a sink creates a column only when a row has a value for it.

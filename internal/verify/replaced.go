@@ -23,7 +23,7 @@ import (
 type replacement func(text []byte) (_ []byte, isReplaced bool)
 
 // withReplacements lets the pair of two columns outside the key recognize replaced values.
-func (p pair) withReplacements(a, b *column) pair {
+func (p pair) withReplacements(a, b *column, f Format) pair {
 	limits := limitsOf(a, b, p)
 	switch {
 	case p.kind == asFloat && b.is(float...) && !a.is(record.FamilyFloat) && a.Family != b.Family:
@@ -44,7 +44,7 @@ func (p pair) withReplacements(a, b *column) pair {
 	}
 	for at, c := range []*column{a, b} {
 		if !c.pg && !c.neutral && p.kind == asText && c.is(texts...) {
-			p.replace[at] = withValidText(p.replace[at])
+			p.replace[at] = withValidText(p.replace[at], f.ReplacesInvalidText)
 		}
 	}
 	return p
@@ -138,8 +138,9 @@ func roundingToFloat(b *column, isFloat bool, limits connectors.Limits) replacem
 }
 
 // withValidText also recognizes invalid UTF-8, which the source's connector replaces. MySQL and MariaDB
-// accept surrogates, and an adopted copy can have them too.
-func withValidText(next replacement) replacement {
+// accept surrogates, and an adopted copy can have them too. If the user has chosen that replacement,
+// the source counts it, and the sink's settings must not make it a difference.
+func withValidText(next replacement, isChosen bool) replacement {
 	return func(text []byte) (_ []byte, isReplaced bool) {
 		if next != nil {
 			text, isReplaced = next(text)
@@ -147,7 +148,7 @@ func withValidText(next replacement) replacement {
 		if utf8.Valid(text) {
 			return text, isReplaced
 		}
-		return bytes.ToValidUTF8(text, []byte("\uFFFD")), true
+		return bytes.ToValidUTF8(text, []byte("\uFFFD")), isReplaced || !isChosen
 	}
 }
 

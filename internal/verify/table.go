@@ -371,7 +371,7 @@ func (c *Comparison) match(ctx context.Context) error {
 
 // pairValues is pair for columns outside the key, whose values a format or sink may replace.
 func (c *Comparison) pairValues(a, b *column) pair {
-	return c.o.Format.inValue(a, c.pair(a, b).withReplacements(a, b))
+	return c.o.Format.inValue(a, c.pair(a, b).withReplacements(a, b, c.o.Format))
 }
 
 // chooseKey returns the columns that tell rows apart. Without any, whole rows are compared.

@@ -62,6 +62,7 @@ func (e *End) asNamedInMessages(tables []connectors.SurveyedTable) []connectors.
 func (e *End) format(t *record.Table) verify.Format {
 	m := e.messages()
 	f := verify.Format{ReplacesZeroDates: m.zeroDates, Columns: t.Columns}
+	f.ReplacesInvalidText = e.resolved["invalid.text"] == "replace"
 	if e.Stream() != "" { // other sinks often write to typed tables, which restore the values
 		modes := cmp.Or(t.Envelope, &record.Envelope{})
 		f.Untyped, f.Changes = m.untyped, func(c *record.Column) bool { return m.changes(c, modes) }
