@@ -315,7 +315,7 @@ INSERT INTO Media (IsPublic, flag) VALUES (false, 0)`)
 		"Media.title do not fit varchar(5)", "has no type nothing")
 }
 
-// No value stops its table, and the application finds its types.
+// No value turns its column into text, and the application finds its types.
 func TestApplicationTypesInMySQL(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
@@ -340,11 +340,15 @@ CREATE TABLE wide (id int PRIMARY KEY, `+strings.Join(wide, ",")+`); INSERT INTO
 			m.wait()
 			execute(t, source.db, "INSERT INTO media (shown, deep, n) VALUES (false, "+
 				"(repeat('[', 120)||repeat(']', 120))::jsonb, repeat('9', 70)::numeric)")
+			m.awaitStatus("app", "on_misfit: replace")
+			execute(t, source.db, "UPDATE media SET deep = '[]', n = 2 WHERE id = 2")
+			m.run("table", "reload", "app", "media")
+			m.awaitStatus("app", "pipeline app: streaming")
 			m.wait()
 			expectTexts(t, m.run("cutover", "app"), "The target is ready")
 			execute(t, target.db, "INSERT INTO media (slug) VALUES ('A')")
 			target.expect(t, "SELECT id FROM media WHERE shown=true ORDER BY id", "1 3")
-			target.expect(t, "SELECT length(deep), length(n) FROM media WHERE id=2", "240 70")
+			target.expect(t, "SELECT JSON_DEPTH(deep), n > '10' FROM media WHERE id=2", "1 0")
 			if _, err := target.db.Exec("INSERT INTO media (doc) VALUES ('no JSON')"); err == nil {
 				t.Error("the column doc is not JSON")
 			}
