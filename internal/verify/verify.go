@@ -38,7 +38,7 @@ type Options struct {
 	CharTrimmed bool
 	// Skip names columns that are not compared. Optional.
 	Skip func(column string) bool
-	// Format has the changes that the source's messages make. Strict ignores it.
+	// Format has the changes that the source's messages make. Strict ignores all that no user has chosen.
 	Format Format
 	// ChunkRows is how many rows one statement reads. 0: 5000.
 	ChunkRows int
@@ -157,7 +157,7 @@ func New(o Options) *Comparison {
 	}
 	if o.Strict {
 		o.KeepMissing, o.KeepExtra, o.KeepChanged = false, false, false
-		o.Format, o.Kept = Format{}, nil
+		o.Format, o.Kept = Format{ReplacesInvalidText: o.Format.ReplacesInvalidText}, nil
 	}
 	if o.Glance != nil {
 		o = o.Glance.adapt(o)
