@@ -112,11 +112,16 @@ func (s *settings) inspectPublication(
 	if info.pub, err = c.publication(ctx, s.publication, info.version); err != nil {
 		return nil, err
 	}
+	var list []publishedTable
+	if info.pub != nil {
+		list, err = c.published(ctx, s.publication, nil)
+	}
+	if stateOf(err) == stateNotThere { // it was dropped during the query, as at the end of a cut-over
+		info.pub = nil
+	} else if err != nil {
+		return nil, err
+	}
 	if pub := info.pub; pub != nil {
-		list, err := c.published(ctx, s.publication, nil)
-		if err != nil {
-			return nil, err
-		}
 		info.have = map[tableID]publishedTable{}
 		for _, t := range list {
 			info.have[t.id] = t
