@@ -116,10 +116,12 @@ func (s *settings) inspectPublication(
 	if info.pub != nil {
 		list, err = c.published(ctx, s.publication, nil)
 	}
-	if stateOf(err) == stateNotThere { // it was dropped during the query, as at the end of a cut-over
+	if err != nil {
+		// The query fails if the publication is dropped meanwhile, as at the end of a cut-over.
+		if now, errAgain := c.publication(ctx, s.publication, info.version); errAgain != nil || now != nil {
+			return nil, err
+		}
 		info.pub = nil
-	} else if err != nil {
-		return nil, err
 	}
 	if pub := info.pub; pub != nil {
 		info.have = map[tableID]publishedTable{}
