@@ -318,7 +318,7 @@ func TestLookUpAfterAMigration(t *testing.T) {
 	r.requireNothingMissed()
 }
 
-// The mapping fails on the stand-in for the document, and the filter would pass it.
+// The mapping fails on the empty stand-in for the text, and the filter would pass it.
 func TestStepWithoutLostValue(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
@@ -326,7 +326,7 @@ func TestStepWithoutLostValue(t *testing.T) {
 	r := tableRun{node: startNode(t), source: source, tg: newTarget(t, "postgres", source)}
 	events, url := httpInbox(t)
 	kept := newTarget(t, "postgres", source)
-	const sized = `{mapping: 'row.with({"size": size(row.doc.kind)})'}`
+	const sized = `{mapping: 'row.with({"share": 9000 / size(row.body)})'}`
 	r.write("CREATE TABLE t (id int PRIMARY KEY, n int, doc jsonb, body text)",
 		"ALTER TABLE t ALTER doc SET STORAGE EXTERNAL, ALTER body SET STORAGE EXTERNAL",
 		"INSERT INTO t VALUES (1, 0, jsonb_build_object('kind', repeat('x', 3000)), repeat('secret', 500))")
